@@ -260,12 +260,22 @@ impl RemoteBackend {
         topic: &str,
         key: &str,
     ) -> anyhow::Result<Vec<Bytes>> {
+        Ok(self.query_index_by_broker(snapshot, topic, key).await?.concat())
+    }
+
+    /// Returns the same records, with a list for each broker.
+    pub(super) async fn query_index_by_broker(
+        &self,
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        key: &str,
+    ) -> anyhow::Result<Vec<Vec<Bytes>>> {
         let mut records = Vec::new();
         // Not every release lists the topics in which messages wait.
         let may_have =
             |broker: &&BrokerSnapshot| broker.topics.contains_key(topic) || HIDDEN.contains(&topic);
         for broker in snapshot.brokers.iter().filter(may_have) {
-            records.extend(index::query(&self.cluster, &broker.address, topic, key).await?);
+            records.push(index::query(&self.cluster, &broker.address, topic, key).await?);
         }
         Ok(records)
     }

@@ -17,7 +17,7 @@ use rmq_lite_text::coded;
 use super::RemoteBackend;
 use super::index::SAME_KEY_MAX;
 use super::message_states::add_states;
-use super::store_order::sort_as_stored;
+use super::store_order::merge_as_stored;
 use crate::backend::{QueueState, View as _};
 use crate::errors::{invalid_cursor, invalid_sql, time_ms};
 use crate::filter::MessageFilter;
@@ -54,13 +54,17 @@ impl RemoteBackend {
         require_topic(&*snapshot, topic)?;
         // The index returns only the newest messages with a key. When it may have more, the queues are read instead.
         let indexed = match query.key.as_deref().filter(|_| before.is_none()) {
-            Some(key) => Some(self.query_index(&snapshot, topic, key).await?),
+            Some(key) => Some(self.query_index_by_broker(&snapshot, topic, key).await?),
             None => None,
         };
-        let (mut messages, older) = if let Some(records) = indexed.filter(|all| all.len() < SAME_KEY_MAX) {
-            let mut found: Vec<Message> = records.iter().filter_map(|bytes| filter.apply(bytes)).collect();
-            found.retain(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms));
-            (sort_as_stored(found, |message| message).into_iter().rev().take(max).collect(), None)
+        let indexed = indexed.filter(|brokers| brokers.iter().map(Vec::len).sum::<usize>() < SAME_KEY_MAX);
+        let (mut messages, older) = if let Some(brokers) = indexed {
+            let matching = |records: &Vec<Bytes>| {
+                let found = records.iter().filter_map(|bytes| filter.apply(bytes));
+                found.filter(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms)).collect()
+            };
+            let found = merge_as_stored(brokers.iter().map(matching), |message| message);
+            (found.into_iter().rev().take(max).collect(), None)
         } else {
             let open = async |queue: QueueState| -> anyhow::Result<BackwardReader> {
                 let queue = snapshot.locate(topic, &queue)?;

@@ -20,7 +20,7 @@ use rmq_lite_protocol::wire::header::send::ConsumerSendMsgBackRequestHeader;
 use rmq_lite_system::clock::Clock;
 
 use self::queue::{Batch, QueueEnds, QueueReader, follow_route};
-use super::store_order::sort_as_stored;
+use super::store_order::merge_as_stored;
 use crate::backend::Bounds;
 use crate::filter::MessageFilter;
 use crate::model::Message;
@@ -116,10 +116,11 @@ impl<'a> Tail<'a> {
 
     /// Returns the new messages that match, in the order of storing, each with the topic that stores it.
     pub async fn read(&mut self, filter: &MessageFilter) -> anyhow::Result<Vec<(String, Message)>> {
-        let (cluster, mut messages) = (self.cluster, Vec::new());
+        let (cluster, mut by_broker) = (self.cluster, BTreeMap::<String, Vec<_>>::new());
         for (topic, tailed) in &mut self.topics {
             let (mut ends, mut is_reported) = (QueueEnds::default(), std::mem::take(&mut tailed.has_failed));
             for reader in tailed.readers.iter_mut().filter(|reader| reader.is_listed) {
+                let messages = by_broker.entry(reader.queue.broker_name.clone()).or_default();
                 let each = |bytes: &[u8]| messages.extend(filter.apply(bytes).map(|it| (topic.clone(), it)));
                 match (read_to_end(cluster, reader, &mut ends, each).await, self.warn) {
                     (Ok(()), _) => {}
@@ -133,7 +134,7 @@ impl<'a> Tail<'a> {
                 }
             }
         }
-        Ok(sort_as_stored(messages, |(_, message)| message))
+        Ok(merge_as_stored(by_broker.into_values(), |(_, message)| message))
     }
 }
 
