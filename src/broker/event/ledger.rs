@@ -22,8 +22,11 @@ use crate::wire::message::MessageRecord;
 const SPANS_MAX: usize = 250_000;
 /// A queue with no more ranges than this never loses any.
 const SPANS_KEPT: usize = 16;
-/// Pairs of a group and a queue; past that, the half that changed least recently is dropped.
+/// Pairs of a group and a queue. Past that, the finished ones among the half that changed least recently are dropped; if that makes no
+/// room, further ones are not recorded.
 const QUEUES_MAX: usize = 100_000;
+/// Least changes between two attempts to drop queues.
+const DROP_PAUSE: u64 = 10_000;
 /// Backward offset resets that are remembered per queue.
 const REWINDS_MAX: usize = 16;
 /// Rollbacks that are remembered.
@@ -106,6 +109,14 @@ struct QueueLedger {
     changed: u64,
 }
 
+impl QueueLedger {
+    /// Says whether the group's offsets and copies give no wrong state without this record, only less exact ones.
+    fn is_finished(&self) -> bool {
+        let is_open = |mark: &Mark| matches!(mark.outcome, ReadOutcome::Pulled | ReadOutcome::Popped);
+        self.rewinds.is_empty() && !self.spans.values().any(is_open)
+    }
+}
+
 type Queues = BTreeMap<i32, QueueLedger>;
 
 /// The reads of all groups of one broker.
@@ -115,7 +126,7 @@ pub(super) struct Ledger {
     topics: HashMap<Box<str>, BTreeMap<Arc<str>, Queues>>,
     topics_by_group: NameIndex,
     queue_count: usize,
-    /// Whether a queue was dropped because of [`QUEUES_MAX`].
+    /// Whether a queue was dropped or left out because of [`QUEUES_MAX`].
     has_overflowed: bool,
     span_count: usize,
     /// The number of spans at which some are evicted next.
@@ -123,6 +134,8 @@ pub(super) struct Ledger {
     filters: Filters,
     /// How often a queue was changed.
     changes: u64,
+    /// The value of `changes` from which queues may be dropped again.
+    next_drop: u64,
     /// Physical offsets of half messages that were rolled back.
     rollbacks: BTreeSet<i64>,
     /// Rollbacks before this physical offset may have been evicted.
@@ -142,6 +155,7 @@ impl Default for Ledger {
             span_limit: SPANS_MAX,
             filters: Filters::default(),
             changes: 0,
+            next_drop: 0,
             rollbacks: BTreeSet::new(),
             rollbacks_from: 0,
             observed_from: i64::MAX,
@@ -346,13 +360,17 @@ impl Ledger {
 
     fn change(&mut self, place: GroupQueue<'_>, change: impl FnOnce(&mut QueueLedger)) {
         let (group, topic, queue_id) = place;
+        self.changes += 1;
         let known = self.topics.get_mut(topic).and_then(|groups| groups.get_mut(group)?.get_mut(&queue_id));
         let queue = match known {
             Some(queue) => queue,
             None if group.len() > GROUP_BYTES_MAX => return,
             None => {
-                if self.queue_count >= QUEUES_MAX {
+                if self.queue_count >= QUEUES_MAX && self.changes >= self.next_drop {
                     self.drop_older_queues();
+                }
+                if self.queue_count >= QUEUES_MAX {
+                    return;
                 }
                 self.queue_count += 1;
                 self.topics_by_group.insert(group, topic);
@@ -361,14 +379,13 @@ impl Ledger {
                     spans: Spans::default(),
                     committed: -1,
                     pulled_from: i64::MAX,
-                    // Its earlier reads may be among those that were dropped.
+                    // Its earlier reads may be among those that were dropped or left out.
                     evicted_before: if self.has_overflowed { i64::MAX } else { 0 },
                     rewinds: Vec::new(),
                     changed: 0,
                 })
             }
         };
-        self.changes += 1;
         queue.changed = self.changes;
         self.span_count -= queue.spans.len();
         change(queue);
@@ -398,7 +415,9 @@ impl Ledger {
         let median = *changes.select_nth_unstable(self.queue_count / 2).1;
         self.topics.retain(|topic, groups| {
             groups.retain(|group, queues| {
-                for (_, queue) in queues.extract_if(.., |_, queue| queue.changed < median) {
+                for (_, queue) in
+                    queues.extract_if(.., |_, queue| queue.changed < median && queue.is_finished())
+                {
                     self.queue_count -= 1;
                     self.span_count -= queue.spans.len();
                 }
@@ -409,7 +428,7 @@ impl Ledger {
             });
             !groups.is_empty()
         });
-        self.has_overflowed = true;
+        (self.has_overflowed, self.next_drop) = (true, self.changes + DROP_PAUSE);
     }
 }
 
@@ -454,6 +473,9 @@ mod tests {
     fn unused_queues_make_room_for_new_ones() {
         let (mut ledger, failed) = (Ledger::default(), Some(ReadOutcome::Failed { dead: false }));
         ledger.failed(PLACE, 0, false);
+        let (in_flight, rewound) = (("g", "T", 1), ("g", "T", 2));
+        ledger.pulled(&QueueRead { queue_id: 1, ..read(0..1, &Arc::new(Filter::ALL), "*") });
+        ledger.reset(rewound, Range { start: 1, end: 0 }, 0, 7);
         for test in 0..=QUEUES_MAX / 100 {
             let name = test.to_string();
             for queue_id in 0..100 {
@@ -463,9 +485,11 @@ mod tests {
             ledger.committed(PLACE, 1);
         }
         assert_eq!(ledger.entry(PLACE, 0).outcome, failed);
+        assert_eq!(ledger.entry(in_flight, 0).outcome, Some(ReadOutcome::Pulled));
+        assert_eq!(ledger.entry(rewound, 0).rewound_at, 7);
         let oldest = ledger.entry(("0", "0", 0), 0);
         assert_eq!((oldest.outcome, oldest.is_evicted), (None, true));
-        assert!(ledger.queue_count < QUEUES_MAX && ledger.span_count == ledger.queue_count);
+        assert!(ledger.queue_count < QUEUES_MAX && ledger.span_count == ledger.queue_count - 1);
         assert_eq!(ledger.topics_by_group.len(), ledger.topics.len());
     }
 

@@ -28,6 +28,10 @@ impl<T: Copy + PartialEq> Spans<T> {
         self.by_start.last_key_value().map_or(0, |(_, (end, _))| *end)
     }
 
+    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
+        self.by_start.values().map(|(_, value)| value)
+    }
+
     pub(super) fn get(&self, offset: i64) -> Option<T> {
         let (_, (end, value)) = self.by_start.range(..=offset).next_back()?;
         (offset < *end).then_some(*value)
