@@ -46,7 +46,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const ROUTE_LIMIT: Duration = Duration::from_secs(3);
 /// Milliseconds between registrations of a slave that does not know its master.
 const MASTER_PAUSE_MS: i64 = 1_000;
-/// Least real time before the next periodic registration, which each long clock advance would otherwise cause.
+/// Topics up to which a full registration is cheap.
+const LARGE_TABLE: usize = 200;
+/// Least real time before the next periodic registration of more topics, which each long clock advance would otherwise cause.
 const FULL_PAUSE_MS: i64 = 1_000;
 /// Most changed topics that are sent as an increment; with more, the whole table is sent.
 const INCREMENT_MAX: usize = 1000;
@@ -265,6 +267,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         } else {
             changed.topics.iter().filter_map(|topic| broker.topics.get(topic)).collect()
         };
+        let is_large = topics.len() > LARGE_TABLE;
         // A topic may have gone with the change before its own.
         if (full || !topics.is_empty()) && !has_left() {
             if let Err(why) = register(broker, client, version, topics, changed.has_removed).await {
@@ -280,7 +283,7 @@ async fn follow(broker: &Broker, server: &Server, client: &Client, warned: &mut 
         if full {
             next_full_ms =
                 now_ms + i64::from(broker.keys().register_name_server_period.clamp(10_000, 60_000));
-            pause_end_ms = broker.clock.liveness_ms() + FULL_PAUSE_MS;
+            pause_end_ms = if is_large { broker.clock.liveness_ms() + FULL_PAUSE_MS } else { 0 };
         }
         *warned = false;
         server.done.send_replace(number);

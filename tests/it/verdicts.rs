@@ -7,7 +7,7 @@ use rmq_lite::server::Server;
 use serde_json::{Value, json};
 
 use crate::grpc_limits::client::{Grpc, message};
-use crate::kit::{Rig, present};
+use crate::kit::{LIMIT, Rig, present};
 use crate::terminal::text;
 use crate::web;
 
@@ -94,14 +94,20 @@ async fn idle_waits_for_the_other_groups_after_the_busiest() {
     }
     let busy = std::cell::Cell::new(groups.len());
     let waiting = async {
-        post_ok(&rig, "idle", json!({"timeout": "1m"})).await;
+        let idle = post_ok(&rig, "idle", json!({"timeout": "10m"}));
+        tokio::time::timeout(LIMIT, idle).await.unwrap();
         assert_eq!(busy.get(), 0);
     };
     let consuming = async {
         for (group, _) in groups {
             assert!(!is_idle(&rig, "T").await);
             busy.set(busy.get() - 1);
-            web::commit(&rig, group, "T", 0, 3).await;
+            if group == "busiest" {
+                // Its offsets stay.
+                text(&rig, "mqadmin deleteSubGroup -c DefaultCluster -g busiest").await;
+            } else {
+                web::commit(&rig, group, "T", 0, 3).await;
+            }
         }
     };
     tokio::join!(waiting, consuming);

@@ -4,10 +4,11 @@
 use std::collections::BTreeSet;
 
 use super::{Broker, is_system_group, meant};
+use crate::broker::name::is_group_topic;
 use crate::collect::CollectTree as _;
 
-/// Most topics of a group for which similar names are searched.
-const COMPARED_MAX: usize = 16;
+/// Most empty topics of a group for which similar names are searched.
+const COMPARED_MAX: usize = 100;
 
 /// The part of a broker that the doctor checks for one assertion.
 pub(super) struct Focus {
@@ -33,8 +34,14 @@ impl Focus {
         let existing = broker.topics.sorted();
         let all =
             existing.configs().map(|config| &*config.topic_name).chain(subscribed.iter().map(String::as_str));
-        let is_similar =
-            |other: &&str| named.iter().take(COMPARED_MAX).any(|name| are_confusable(name, other));
+        // A topic that the group reads can be the wrong one only if it is empty.
+        let is_suspect = |name: &&String| {
+            topic.is_some()
+                || !is_group_topic(name)
+                    && broker.topics.get(name).is_none_or(|config| broker.message_count(&config) == 0)
+        };
+        let suspects: Vec<&String> = named.iter().filter(is_suspect).take(COMPARED_MAX).collect();
+        let is_similar = |other: &&str| suspects.iter().any(|name| are_confusable(name, other));
         let similar: Vec<String> = all.filter(is_similar).map(str::to_owned).collect();
         let topics: BTreeSet<String> = named.into_iter().chain(similar).collect_tree();
         let groups: BTreeSet<String> = match group {

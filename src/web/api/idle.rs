@@ -187,7 +187,9 @@ async fn is_still_busy(
     scope: &Arc<IdleScope>,
     term: Option<u64>,
 ) -> Result<bool, Problem> {
-    if !knows_all_work(broker, term) || broker.is_stopping() {
+    // A deleted group can leave offsets behind, which a full check ignores.
+    let is_deleted = scope.group.as_ref().is_some_and(|group| !broker.knows_group(group));
+    if !knows_all_work(broker, term) || broker.is_stopping() || is_deleted {
         return Ok(false);
     }
     let (counted, in_scope) = (broker.clone(), scope.clone());
