@@ -33,6 +33,7 @@ test('an idle page asks for nothing, and learns what another administrator chang
   await page.getByText('No topics yet.').waitFor();
   await change('POST', 'clock', {advance: '1m'});
   await page.getByText('clock 1 min ahead').waitFor();
+  assert.equal(await page.locator('header .up').count(), 0, 'an uptime would include the advance');
   await page.context().close();
 });
 
