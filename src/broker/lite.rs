@@ -40,7 +40,6 @@ pub(crate) use {
     crate::wire::body::lite::LiteAction,
     receive::LiteReceive,
     subscribe::{LiteSync, OffsetOption},
-    view::LiteTopicView,
 };
 
 /// With more LMQs than this, lite offsets are saved every few seconds instead of twice a second: the file has a row for each.

@@ -40,15 +40,14 @@ pub(super) fn lite_topic_unsubscribed(look: &Look<'_>) -> Vec<Symptom> {
             names.extend(lite_topic_of(record).map(str::to_owned));
         });
         let (mut unread, mut count) = (Vec::new(), 0);
-        for name in names {
-            let view = broker.lite_topic(topic, &name);
+        for view in broker.lite_topics(topic, &names) {
             let least_lag = view.groups.iter().map(|progress| progress.lag).min();
             let waiting = least_lag.unwrap_or(view.max_offset - view.min_offset);
             // Where a group has an offset and no consumer at all, `unfinished-messages` says so.
             let is_read = view.groups.iter().any(|it| !it.subscribers.is_empty() || look.is_left(&it.group));
             if waiting > 0 && !is_read {
                 count += waiting;
-                unread.push(name);
+                unread.push(view.name);
             }
         }
         (count > 0).then(|| Symptom {

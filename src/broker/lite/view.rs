@@ -1,6 +1,7 @@
 //! Read-only views of lite topics, groups and clients. Those of a whole parent or group take time in proportion to its number of
 //! lite topics.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rmq_lite_protocol::lite::{lmq_name, split_lmq_name};
@@ -82,6 +83,33 @@ impl Broker {
 
     /// Returns a lite topic, with zeros if it has no queue.
     pub(crate) fn lite_topic(&self, parent: &str, name: &str) -> LiteTopicView {
+        self.lite_topic_for(parent, name, self.lite_groups(parent))
+    }
+
+    /// Does the same for many lite topics, with one pass over the parent's groups.
+    pub(crate) fn lite_topics(&self, parent: &str, names: &BTreeSet<String>) -> Vec<LiteTopicView> {
+        let mut readers: foldhash::HashMap<String, Vec<String>> =
+            names.iter().map(|name| (lmq_name(parent, name), Vec::new())).collect();
+        for group in self.lite_groups(parent) {
+            let is_wildcard = self.groups.with(&group, attributes::is_lite_wildcard) == Some(true);
+            if is_wildcard || self.view_lite_group(&group, parent, Group::is_wildcard) {
+                for groups in readers.values_mut() {
+                    groups.push(group.clone());
+                }
+                continue;
+            }
+            for lmq in self.lmqs_of_group(&group, parent, false) {
+                readers.get_mut(&*lmq).into_iter().for_each(|groups| groups.push(group.clone()));
+            }
+        }
+        let view = |name: &String| {
+            self.lite_topic_for(parent, name, readers.remove(&lmq_name(parent, name)).unwrap_or_default())
+        };
+        names.iter().map(view).collect()
+    }
+
+    /// Returns a lite topic with the progress of only these bound groups.
+    pub(crate) fn lite_topic_for(&self, parent: &str, name: &str, groups: Vec<String>) -> LiteTopicView {
         let lmq = lmq_name(parent, name);
         let queue = self.store.lmq(&lmq);
         let progress = |group: String| {
@@ -106,7 +134,7 @@ impl Broker {
             min_offset: queue.as_ref().map_or(0, |queue| queue.min_offset),
             max_offset: queue.as_ref().map_or(0, |queue| queue.max_offset),
             last_store_ms: queue.as_ref().map(|queue| queue.last_store_ms),
-            groups: self.lite_groups(parent).into_iter().filter_map(progress).collect(),
+            groups: groups.into_iter().filter_map(progress).collect(),
         }
     }
 

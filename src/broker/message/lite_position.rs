@@ -11,7 +11,6 @@ use rmq_lite_protocol::message_type::{lite_topic_of, lmq_positions_of};
 
 use crate::broker::Broker;
 use crate::broker::event::ReadOutcome;
-use crate::broker::lite::LiteTopicView;
 use crate::store::QueueOffset;
 use crate::wire::message::MessageRecord;
 
@@ -49,18 +48,11 @@ impl LitePosition {
 pub(super) struct LitePositions<'a> {
     broker: &'a Broker,
     parents: HashMap<Arc<str>, Option<String>>,
-    /// The lite topic of the latest message, by its LMQ name.
-    latest: Option<(String, LiteTopicView)>,
 }
 
 impl<'a> LitePositions<'a> {
     pub(super) fn new(broker: &'a Broker) -> Self {
-        Self { broker, parents: HashMap::new(), latest: None }
-    }
-
-    /// Makes the next call read the offsets again.
-    pub(super) fn renew(&mut self) {
-        self.latest = None;
+        Self { broker, parents: HashMap::new() }
     }
 
     /// Returns `None` unless the group is bound to the message's topic.
@@ -79,9 +71,8 @@ impl<'a> LitePositions<'a> {
         if entry.is_none_or(|entry| entry.physical_offset.0 != record.physical_offset) {
             return Some(LitePosition::Past);
         }
-        self.latest.take_if(|(known, _)| *known != lmq);
-        let (_, view) = self.latest.get_or_insert_with(|| (lmq, broker.lite_topic(record.topic, name)));
-        let Some(progress) = view.groups.iter().find(|progress| *progress.group == **group) else {
+        let view = broker.lite_topic_for(record.topic, name, vec![group.to_string()]);
+        let Some(progress) = view.groups.first() else {
             return Some(LitePosition::Unsubscribed);
         };
         Some(match offset - progress.offset.unwrap_or(view.min_offset) {

@@ -373,7 +373,6 @@ impl<'a> StateReader<'a> {
             }
             _ => {}
         }
-        self.lite.renew();
         let copies = self.copies.latest(record, &[]);
         let states = self.with_copies(record, &copies);
         // A client stores a copy before it commits, so a copy that the first query missed is there now.
