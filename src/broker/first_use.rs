@@ -105,14 +105,19 @@ impl FirstUse {
         }
     }
 
-    /// Changes the entry of a topic, which is added if there is room.
+    /// Changes the entry of a topic. In a full table, a new one replaces the one that changed least recently.
     fn note(&self, topic: &str, change: &dyn Fn(&mut Lookup)) {
         let (mut lookups, now_ms) = (self.lookups.lock(), self.clock.liveness_ms());
-        if lookups.len() < LOOKUPS_MAX || lookups.contains_key(topic) {
-            let lookup = lookups.entry(topic.to_owned()).or_default();
-            lookup.latest_ms = now_ms;
-            change(lookup);
+        if lookups.len() >= LOOKUPS_MAX
+            && !lookups.contains_key(topic)
+            && let Some((oldest, _)) = lookups.iter().min_by_key(|(_, lookup)| lookup.latest_ms)
+        {
+            let oldest = oldest.clone();
+            lookups.remove(&oldest);
         }
+        let lookup = lookups.entry(topic.to_owned()).or_default();
+        lookup.latest_ms = now_ms;
+        change(lookup);
     }
 
     /// Records that a client's use has created a topic.
@@ -347,5 +352,21 @@ impl Broker {
         } else {
             tracing::info!(topic, peer = %peer.address(), "a client requested a topic that does not exist");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_table_drops_its_oldest_request() {
+        let kit = crate::broker::tests::kit::Kit::start(&[]).await;
+        let first_use = &kit.broker.first_use;
+        first_use.note("oldest", &|_| {});
+        tokio::time::advance(Duration::from_millis(20)).await;
+        (0..LOOKUPS_MAX).for_each(|test| first_use.note(&test.to_string(), &|_| {}));
+        let lookups = first_use.lookups.lock();
+        assert_eq!((lookups.len(), lookups.contains_key("oldest")), (LOOKUPS_MAX, false));
     }
 }

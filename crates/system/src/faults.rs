@@ -325,18 +325,30 @@ impl Faults {
     }
 }
 
-/// Adds a fault, or replaces the one of the same name.
+/// Adds a fault, or replaces the one of the same name. In a full table it takes the place of the oldest that is used up.
 fn insert(table: &mut Vec<Ordered>, fault: Fault) {
     let random = fastrand::Rng::with_seed(fault.when.seed.unwrap_or_default());
     let ordered = Ordered { fault, hits: 0, last_hits: VecDeque::new(), events: 0, random };
-    match table.iter_mut().find(|other| other.fault.name == ordered.fault.name) {
-        Some(former) => *former = ordered,
-        None => table.push(ordered),
+    if let Some(former) = table.iter_mut().find(|other| other.fault.name == ordered.fault.name) {
+        *former = ordered;
+        return;
     }
+    if table.len() >= FAULTS_MAX
+        && let Some(oldest) = table.iter().position(Ordered::is_used_up)
+    {
+        table.remove(oldest);
+    }
+    table.push(ordered);
 }
 
 fn check_limits(table: &[Ordered], fault: &Fault) -> Result<(), CodedText> {
-    let others = || table.iter().map(|other| &other.fault).filter(|other| other.name != fault.name);
+    let others = || {
+        table
+            .iter()
+            .filter(|other| !other.is_used_up())
+            .map(|other| &other.fault)
+            .filter(|other| other.name != fault.name)
+    };
     if others().count() >= FAULTS_MAX {
         return Err(coded!(
             "too-many-faults",
@@ -372,6 +384,12 @@ impl Scope {
 }
 
 impl Ordered {
+    /// Says whether the fault can never fire again.
+    fn is_used_up(&self) -> bool {
+        let When { nth, times, .. } = self.fault.when;
+        nth.is_some_and(|nth| self.events >= nth) || times.is_some_and(|times| self.hits >= times)
+    }
+
     /// Counts an event that is in the fault's scope; says whether the fault strikes it.
     fn strikes(&mut self, event: &Event<'_>) -> bool {
         let kept = |text: &str| text[..text.floor_char_boundary(HIT_TEXT_BYTES_MAX)].to_owned();
@@ -406,6 +424,21 @@ mod tests {
         let faults = Faults::default();
         faults.order(Fault { when, ..Fault::at(FaultPoint::Flush) });
         (1..=events).filter(|_| faults.strikes(FaultPoint::Flush, Event::default)).collect()
+    }
+
+    #[test]
+    fn used_up_faults_make_room_for_new_ones() {
+        let faults = Faults::default();
+        let once = |test: usize| Fault {
+            name: test.to_string(),
+            when: When { times: Some(1), ..When::default() },
+            ..Fault::at(FaultPoint::Request(Mishap::Repeat(5)))
+        };
+        for test in 0..=FAULTS_MAX {
+            faults.inject(once(test)).unwrap();
+            assert_eq!(faults.mishaps(&Event::default()).len(), 1);
+        }
+        assert_eq!((faults.get("0").is_some(), faults.get("1").is_some()), (false, true));
     }
 
     /// A fault strikes as often as was said; a seed repeats a run.
