@@ -435,7 +435,12 @@ impl<'a> Look<'a> {
         let of_kind = |kind: &'static Kind| {
             let found = kind.look.map_or_else(|| access::symptoms(self, kind), |search| search(self));
             let found = found.into_iter().map(move |symptom| kind.finding(symptom.shortened()));
-            found.filter(|finding| is_relevant(finding)).take(OF_A_KIND_MAX)
+            let found: Vec<_> = found.filter(|finding| is_relevant(finding)).take(OF_A_KIND_MAX).collect();
+            // Denials have a note of their own.
+            if found.len() == OF_A_KIND_MAX && kind.look.is_some() {
+                self.skip(Skipped::Findings);
+            }
+            found
         };
         KINDS.iter().filter(|kind| wanted(kind)).flat_map(of_kind).collect()
     }

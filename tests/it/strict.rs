@@ -159,7 +159,8 @@ async fn the_doctor_shows_unsupported_codes() {
     for code in 8_000..8_300 {
         rig.ask(request(code, &[])).await;
     }
-    assert_eq!(findings().len(), 50);
+    let ids: Vec<_> = findings().iter().map(|it| it.id).collect();
+    assert_eq!(ids, [&["request-unsupported"; 50][..], &["check-incomplete"]].concat());
     rig.server.stop().await;
 }
 

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use serde_json::{Value, json};
 
-use super::{Look, Symptom};
+use super::{Look, OF_A_KIND_MAX, Symptom};
 use rmq_lite_text::coded;
 use rmq_lite_text::coded::truncate;
 
@@ -48,21 +48,33 @@ impl WorkBudget {
 pub(super) enum Skipped {
     Subscriptions,
     Topics,
+    /// A kind has as many findings as are ever listed.
+    Findings,
 }
 
 /// Checks that were cut short. It runs after all others.
 pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
     let found = |skipped: &Skipped| {
+        let is_cut = *skipped == Skipped::Findings;
         let skipped = match skipped {
+            Skipped::Findings => coded!("subject-findings", "findings"),
             Skipped::Subscriptions => coded!("subject-subscriptions", "subscriptions"),
             Skipped::Topics => coded!("subject-topics", "topics"),
         };
         Symptom {
-            detail: coded!(
-                "check-incomplete",
-                "the doctor reached its work limit and did not check all {skipped}",
-                skipped
-            ),
+            detail: if is_cut {
+                coded!(
+                    "findings-cut",
+                    "the doctor lists only {max} findings of a kind, and there may be more",
+                    max = OF_A_KIND_MAX
+                )
+            } else {
+                coded!(
+                    "check-incomplete",
+                    "the doctor reached its work limit and did not check all {skipped}",
+                    skipped
+                )
+            },
             remedy: coded!(
                 "remedy-run-test-alone",
                 "run the failing test alone, on a server with fewer topics and subscriptions"

@@ -17,6 +17,10 @@ async fn earlier_tests_do_not_hide_a_finding() {
     }
     kit.topic("output", 1, &["unread"], "");
     assert_eq!(diagnosis(&kit, Some("output"), None), ["unread-topic"]);
+    assert_eq!(
+        kit.told("check-incomplete"),
+        ["the doctor lists only 50 findings of a kind, and there may be more"]
+    );
     kit.broker.groups.get_or_create("late", true).unwrap();
     kit.broker.offsets.commit("late", "output", 0, QueueOffset(5));
     for (topic, group) in [(Some("output"), None), (None, Some("late")), (Some("output"), Some("late"))] {
