@@ -174,11 +174,11 @@ class Api:
     def close(self) -> None:
         self.connection.close()
 
-    def open(self, method: str, path: str, body: object = None) -> http.client.HTTPResponse:
+    def open(self, method: str, path: str, body: object = None, *, fails_with: int | None = None) -> http.client.HTTPResponse:
         encoded = None if body is None else json.dumps(body)
         self.connection.request(method, f"/api/v1/{path}", encoded, self.headers)
         response = self.connection.getresponse()
-        if response.status >= 300:
+        if response.status != fails_with and (response.status >= 300 or fails_with is not None):
             raise Failure(f"{method} {path} returned {response.status}: {response.read()[:300]!r}")
         return response
 

@@ -7,18 +7,23 @@ from .servers import Api
 from .system import Failure
 
 SHARED_TOPIC = "shared"
+# Each test reads it with a group of its own.
+COMMON_TOPIC = "common"
 MESSAGES = 20
-CONSUME, AWAIT_KEY, AWAIT_TAG, AWAIT_STATE, AWAIT_GROUP, IDLE_GROUP, IDLE_TOPIC, LIST, TIMELINE, ADVANCE = OPERATIONS = (
-    "Send and consume in a new topic and group",
-    "Await a key in a shared topic",
-    "Await a tag in a shared topic",
-    "Await a state",
-    "Await a state for a group",
-    "Idle for a group",
-    "Idle for a topic",
-    "List a topic's messages",
-    "Show a message's timeline",
-    "Advance the clock",
+OPERATIONS = (
+    CONSUME := "Send and consume in a new topic and group",
+    AWAIT_KEY := "Await a key in a shared topic",
+    AWAIT_TAG := "Await a tag in a shared topic",
+    AWAIT_STATE := "Await a state",
+    AWAIT_GROUP := "Await a state for a group",
+    IDLE_GROUP := "Idle for a group",
+    IDLE_TOPIC := "Idle for a topic",
+    LIST := "List a topic's messages",
+    TIMELINE := "Show a message's timeline",
+    ADVANCE := "Advance the clock",
+    AWAIT_COMMON := "Await a key in a topic with a group per test",
+    AWAIT_FAILURE := "Explain a failed await",
+    LONG_ADVANCE := "Advance the clock by a minute",
 )
 
 
@@ -33,7 +38,10 @@ def send_and_consume(connection: remoting.Connection, number: int) -> str:
     send(SHARED_TOPIC, MESSAGES, f"KEYS\1{name}\2TAGS\1{name}\2")
     send(SHARED_TOPIC, 1, "DELAY\x0118\2")
     send(SHARED_TOPIC, 1, "TRAN_MSG\1true\2PGROUP\1bench\2CHECK_IMMUNITY_TIME_IN_SECONDS\x013600\2")
-    remoting.subscribe(connection, {name: [name]})
+    send(COMMON_TOPIC, MESSAGES, f"KEYS\1{name}\2")
+    remoting.subscribe(connection, {name: [name], f"reader-{number}": [COMMON_TOPIC]})
+    reader = {"consumerGroup": f"reader-{number}", "topic": COMMON_TOPIC, "queueId": 0, "commitOffset": (number + 1) * MESSAGES}
+    connection.call(remoting.frame(remoting.UPDATE_OFFSET, reader))
     queue = {"consumerGroup": name, "topic": name, "queueId": 0}
     pull = {"queueOffset": 0, "maxMsgNums": MESSAGES, "sysFlag": 0, "commitOffset": 0, "suspendTimeoutMillis": 0, "subVersion": 1}
     connection.call(remoting.frame(remoting.PULL, queue | pull))
@@ -60,4 +68,7 @@ def assertions(api: Api, number: int, dead: str) -> dict[str, Callable[[], objec
         LIST: lambda: api.call("GET", f"messages?topic={name}"),
         TIMELINE: lambda: api.call("GET", f"messages/{dead}"),
         ADVANCE: lambda: api.call("POST", "clock", {"advance": "10ms"}),
+        AWAIT_COMMON: lambda: wait(MESSAGES, topic=COMMON_TOPIC, key=name),
+        AWAIT_FAILURE: lambda: api.open("POST", "await", {"topic": name, "key": "none", "timeout": "1ms"}, fails_with=408).read(),
+        LONG_ADVANCE: lambda: api.call("POST", "clock", {"advance": "1m"}),
     }
