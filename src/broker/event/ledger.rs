@@ -22,11 +22,8 @@ use crate::wire::message::MessageRecord;
 const SPANS_MAX: usize = 250_000;
 /// A queue with no more ranges than this never loses any.
 const SPANS_KEPT: usize = 16;
-/// Pairs of a group and a queue. Past that, the finished ones among the half that changed least recently are dropped; if that makes no
-/// room, further ones are not recorded.
+/// Pairs of a group and a queue; past that, [`Ledger::drop_older_queues`] makes room.
 const QUEUES_MAX: usize = 100_000;
-/// Least changes between two attempts to drop queues.
-const DROP_PAUSE: u64 = 10_000;
 /// Backward offset resets that are remembered per queue.
 const REWINDS_MAX: usize = 16;
 /// Rollbacks that are remembered.
@@ -110,7 +107,7 @@ struct QueueLedger {
 }
 
 impl QueueLedger {
-    /// Says whether the group's offsets and copies give no wrong state without this record, only less exact ones.
+    /// Says whether it has no open delivery and no backward reset, of which offsets and copies give no sign.
     fn is_finished(&self) -> bool {
         let is_open = |mark: &Mark| matches!(mark.outcome, ReadOutcome::Pulled | ReadOutcome::Popped);
         self.rewinds.is_empty() && !self.spans.values().any(is_open)
@@ -126,7 +123,7 @@ pub(super) struct Ledger {
     topics: HashMap<Box<str>, BTreeMap<Arc<str>, Queues>>,
     topics_by_group: NameIndex,
     queue_count: usize,
-    /// Whether a queue was dropped or left out because of [`QUEUES_MAX`].
+    /// Whether a queue was dropped because of [`QUEUES_MAX`].
     has_overflowed: bool,
     span_count: usize,
     /// The number of spans at which some are evicted next.
@@ -134,8 +131,6 @@ pub(super) struct Ledger {
     filters: Filters,
     /// How often a queue was changed.
     changes: u64,
-    /// The value of `changes` from which queues may be dropped again.
-    next_drop: u64,
     /// Physical offsets of half messages that were rolled back.
     rollbacks: BTreeSet<i64>,
     /// Rollbacks before this physical offset may have been evicted.
@@ -155,7 +150,6 @@ impl Default for Ledger {
             span_limit: SPANS_MAX,
             filters: Filters::default(),
             changes: 0,
-            next_drop: 0,
             rollbacks: BTreeSet::new(),
             rollbacks_from: 0,
             observed_from: i64::MAX,
@@ -366,11 +360,8 @@ impl Ledger {
             Some(queue) => queue,
             None if group.len() > GROUP_BYTES_MAX => return,
             None => {
-                if self.queue_count >= QUEUES_MAX && self.changes >= self.next_drop {
-                    self.drop_older_queues();
-                }
                 if self.queue_count >= QUEUES_MAX {
-                    return;
+                    self.drop_older_queues();
                 }
                 self.queue_count += 1;
                 self.topics_by_group.insert(group, topic);
@@ -379,7 +370,7 @@ impl Ledger {
                     spans: Spans::default(),
                     committed: -1,
                     pulled_from: i64::MAX,
-                    // Its earlier reads may be among those that were dropped or left out.
+                    // Its earlier reads may be among those that were dropped.
                     evicted_before: if self.has_overflowed { i64::MAX } else { 0 },
                     rewinds: Vec::new(),
                     changed: 0,
@@ -408,16 +399,22 @@ impl Ledger {
         self.span_limit = SPANS_MAX.max(self.span_count + SPANS_MAX / 2);
     }
 
+    /// Drops the finished queues, except among the quarter that changed last. If they are few, the oldest tenth of all goes too.
     #[cold]
     fn drop_older_queues(&mut self) {
         let all = self.topics.values().flat_map(BTreeMap::values).flat_map(Queues::values);
-        let mut changes: Vec<u64> = all.map(|queue| queue.changed).collect();
-        let median = *changes.select_nth_unstable(self.queue_count / 2).1;
+        let mut all: Vec<(u64, bool)> = all.map(|queue| (queue.changed, queue.is_finished())).collect();
+        all.sort_unstable();
+        let (older, tenth) = (all.len() * 3 / 4, all.len() / 10);
+        let finished_count = all[..older].iter().filter(|(_, is_finished)| *is_finished).count();
+        let (finished_before, any_before) =
+            (all[older].0, if finished_count < tenth { all[tenth].0 } else { 0 });
+        let is_dropped = |queue: &QueueLedger| {
+            queue.changed < any_before || queue.changed < finished_before && queue.is_finished()
+        };
         self.topics.retain(|topic, groups| {
             groups.retain(|group, queues| {
-                for (_, queue) in
-                    queues.extract_if(.., |_, queue| queue.changed < median && queue.is_finished())
-                {
+                for (_, queue) in queues.extract_if(.., |_, queue| is_dropped(queue)) {
                     self.queue_count -= 1;
                     self.span_count -= queue.spans.len();
                 }
@@ -428,7 +425,7 @@ impl Ledger {
             });
             !groups.is_empty()
         });
-        (self.has_overflowed, self.next_drop) = (true, self.changes + DROP_PAUSE);
+        self.has_overflowed = true;
     }
 }
 
@@ -491,6 +488,17 @@ mod tests {
         assert_eq!((oldest.outcome, oldest.is_evicted), (None, true));
         assert!(ledger.queue_count < QUEUES_MAX && ledger.span_count == ledger.queue_count - 1);
         assert_eq!(ledger.topics_by_group.len(), ledger.topics.len());
+    }
+
+    #[test]
+    fn unfinished_queues_do_not_keep_out_new_ones() {
+        let (mut ledger, filter) = (Ledger::default(), Arc::new(Filter::ALL));
+        for queue_id in 0..=QUEUES_MAX as i32 {
+            ledger.pulled(&QueueRead { queue_id, ..read(0..1, &filter, "*") });
+            assert_eq!(ledger.entry(("g", "T", queue_id), 0).outcome, Some(ReadOutcome::Pulled));
+        }
+        assert!(ledger.entry(PLACE, 0).is_evicted);
+        assert_eq!(ledger.queue_count, QUEUES_MAX * 9 / 10 + 1);
     }
 
     /// Past its limits the ledger says that it does not know.
