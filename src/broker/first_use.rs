@@ -88,6 +88,10 @@ impl Lookup {
         self.guess.as_ref().is_some_and(|guess| guess.is_used || now_ms - guess.at_ms > STARTUP_MS)
     }
 
+    fn is_reported(&self, now_ms: i64) -> bool {
+        self.is_ambiguous(now_ms) || self.late_subscriber(now_ms).is_some()
+    }
+
     fn late_subscriber(&self, now_ms: i64) -> Option<&String> {
         let Refusal { at_ms, answered_ms, subscriber, .. } = self.refusal.as_ref()?;
         subscriber.as_ref().filter(|_| answered_ms.unwrap_or(now_ms) - at_ms > STARTUP_MS)
@@ -105,12 +109,13 @@ impl FirstUse {
         }
     }
 
-    /// Changes the entry of a topic. In a full table, a new one replaces the one that changed least recently.
+    /// Changes the entry of a topic. In a full table, a new one replaces the oldest, preferably one that the doctor does not report.
     fn note(&self, topic: &str, change: &dyn Fn(&mut Lookup)) {
         let (mut lookups, now_ms) = (self.lookups.lock(), self.clock.liveness_ms());
         if lookups.len() >= LOOKUPS_MAX
             && !lookups.contains_key(topic)
-            && let Some((oldest, _)) = lookups.iter().min_by_key(|(_, lookup)| lookup.latest_ms)
+            && let Some((oldest, _)) =
+                lookups.iter().min_by_key(|(_, lookup)| (lookup.is_reported(now_ms), lookup.latest_ms))
         {
             let oldest = oldest.clone();
             lookups.remove(&oldest);
@@ -158,7 +163,7 @@ impl FirstUse {
     pub(super) fn expire(&self) {
         let (now_ms, mut reported) = (self.clock.liveness_ms(), 0);
         self.lookups.lock().retain(|_, lookup| {
-            let is_reported = lookup.is_ambiguous(now_ms) || lookup.late_subscriber(now_ms).is_some();
+            let is_reported = lookup.is_reported(now_ms);
             reported += usize::from(is_reported);
             now_ms - lookup.latest_ms < LOOKUP_MS || is_reported && reported <= LOOKUPS_MAX / 2
         });
@@ -363,10 +368,13 @@ mod tests {
     async fn a_full_table_drops_its_oldest_request() {
         let kit = crate::broker::tests::kit::Kit::start(&[]).await;
         let first_use = &kit.broker.first_use;
+        let guess = || Guess { peer: 1, at_ms: 0, has_other_client: true, is_used: true };
+        first_use.note("reported", &|lookup| lookup.guess = Some(guess()));
         first_use.note("oldest", &|_| {});
         tokio::time::advance(Duration::from_millis(20)).await;
         (0..LOOKUPS_MAX).for_each(|test| first_use.note(&test.to_string(), &|_| {}));
         let lookups = first_use.lookups.lock();
         assert_eq!((lookups.len(), lookups.contains_key("oldest")), (LOOKUPS_MAX, false));
+        assert!(lookups.contains_key("reported"));
     }
 }
