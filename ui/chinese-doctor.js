@@ -33,6 +33,7 @@ export const doctor = {
   'subject-subscriptions': '订阅',
   'subject-topics': '主题',
   'findings-cut': '每类问题最多列出 {max} 条，可能还有更多',
+  'remedy-fix-listed-findings': '请先处理已列出的问题，或删除不再使用的主题和消费者组',
   'subject-findings': '诊断结果',
   'check-incomplete': '诊断已达到上限，未检查完全部{skipped}',
   'remedy-run-test-alone': '请在主题和订阅更少的服务上单独运行失败的测试',

@@ -5,8 +5,8 @@ use std::cell::Cell;
 use serde_json::{Value, json};
 
 use super::{Look, OF_A_KIND_MAX, Symptom};
-use rmq_lite_text::coded;
 use rmq_lite_text::coded::truncate;
+use rmq_lite_text::{CodedText, coded};
 
 /// Work that one search may do, counted roughly in bytes read; it takes some tenths of a second.
 const WORK_MAX: usize = 64 << 20;
@@ -54,34 +54,36 @@ pub(super) enum Skipped {
 
 /// Checks that were cut short. It runs after all others.
 pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
+    let unchecked = |skipped: CodedText| {
+        let detail = coded!(
+            "check-incomplete",
+            "the doctor reached its work limit and did not check all {skipped}",
+            skipped
+        );
+        let remedy = coded!(
+            "remedy-run-test-alone",
+            "run the failing test alone, on a server with fewer topics and subscriptions"
+        );
+        (skipped, detail, remedy)
+    };
     let found = |skipped: &Skipped| {
-        let is_cut = *skipped == Skipped::Findings;
-        let skipped = match skipped {
-            Skipped::Findings => coded!("subject-findings", "findings"),
-            Skipped::Subscriptions => coded!("subject-subscriptions", "subscriptions"),
-            Skipped::Topics => coded!("subject-topics", "topics"),
-        };
-        Symptom {
-            detail: if is_cut {
+        let (subject, detail, remedy) = match skipped {
+            Skipped::Subscriptions => unchecked(coded!("subject-subscriptions", "subscriptions")),
+            Skipped::Topics => unchecked(coded!("subject-topics", "topics")),
+            Skipped::Findings => (
+                coded!("subject-findings", "findings"),
                 coded!(
                     "findings-cut",
                     "the doctor lists only {max} findings of a kind, and there may be more",
                     max = OF_A_KIND_MAX
-                )
-            } else {
+                ),
                 coded!(
-                    "check-incomplete",
-                    "the doctor reached its work limit and did not check all {skipped}",
-                    skipped
-                )
-            },
-            remedy: coded!(
-                "remedy-run-test-alone",
-                "run the failing test alone, on a server with fewer topics and subscriptions"
+                    "remedy-fix-listed-findings",
+                    "fix the listed ones, or delete unused topics and groups"
+                ),
             ),
-            evidence: json!({"skipped": skipped.as_str()}),
-            subject: skipped,
-        }
+        };
+        Symptom { evidence: json!({"skipped": subject.as_str()}), subject, detail, remedy }
     };
     look.skipped.borrow().iter().map(found).collect()
 }
