@@ -51,13 +51,13 @@ fn describe(look: &Look<'_>, overflow: &OffsetOverflow) -> Symptom {
             coded!(
                 "remedy-rename-broadcasting-consumer",
                 "a broadcasting consumer keeps its offsets in a file; restart it with a new group name and \
-             CONSUME_FROM_FIRST_OFFSET"
+                 CONSUME_FROM_FIRST_OFFSET"
             )
         } else {
             coded!(
                 "remedy-rewind-stale-consumer",
                 "get the messages with `rmq-lite offset reset --topic {topic} --to earliest {group_argument}`; next \
-             time, stop the consumer before the server is emptied",
+                 time, stop the consumer before the server is emptied",
                 topic = shell_word(topic),
                 group_argument = shell_operand(group)
             )

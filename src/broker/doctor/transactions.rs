@@ -50,7 +50,7 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
             coded!(
                 "remedy-start-producer",
                 "start a producer in group \"{group}\" with a TransactionListener; `rmq-lite clock advance \
-             1m` triggers the check at once",
+                 1m` triggers the check at once",
                 group
             )
         },
