@@ -85,11 +85,11 @@ impl Broker {
         put(table, "clockSkewMs", self.clock().skew_ms());
         put(table, "runtime", run_time(self.stats.uptime_ms(now_ms, self.clock.liveness_ms())));
         put(table, "startAcceptSendRequestTimeStamp", self.keys().start_accept_send_request_time_stamp);
-        let rates = self.stats.rates(self.clock.liveness_ms());
+        let (rates, user_puts) = self.stats.rates_and_user_puts(self.clock.liveness_ms());
         let total = [0, 1, 2].map(|window| rates.found[window] + rates.missed[window]);
         for (key, rate) in [
             ("putTps", rates.put),
-            (USER_PUT_RATES_KEY, self.stats.user_put_rates(self.clock.liveness_ms())),
+            (USER_PUT_RATES_KEY, user_puts),
             ("getFoundTps", rates.found),
             ("getMissTps", rates.missed),
             ("getTotalTps", total),

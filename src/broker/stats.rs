@@ -540,6 +540,11 @@ impl Stats {
 
     /// Returns the broker's rates up to now.
     pub fn rates(&self, now_ms: i64) -> Rates {
+        self.rates_and_user_puts(now_ms).0
+    }
+
+    /// Also returns [`Rates::put`] without the system's topics, which take a record for each pop and acknowledgement.
+    pub(super) fn rates_and_user_puts(&self, now_ms: i64) -> (Rates, [f64; 3]) {
         let broker = self.broker.lock();
         let now = self.totals_with(&broker).counts();
         let rate = |count: usize| {
@@ -547,14 +552,7 @@ impl Stats {
                 broker.history.rate(now_ms, now[count], count, window_ms, self.counted_from_ms)
             })
         };
-        Rates { put: rate(0), found: rate(4), missed: rate(5), transferred: rate(2) }
-    }
-
-    /// Returns [`Rates::put`] without the system's topics, which take a record for each pop and acknowledgement.
-    pub(super) fn user_put_rates(&self, now_ms: i64) -> [f64; 3] {
-        let broker = self.broker.lock();
-        let now = self.totals_with(&broker).put_messages_of_users;
-        RATE_WINDOWS_MS.map(|window_ms| broker.history.rate(now_ms, now, 1, window_ms, self.counted_from_ms))
+        (Rates { put: rate(0), found: rate(4), missed: rate(5), transferred: rate(2) }, rate(1))
     }
 
     /// Counts timers that began to wait, and that were delivered.

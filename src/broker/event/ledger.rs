@@ -296,8 +296,12 @@ impl Ledger {
         (is_there || half >= self.rollbacks_from.max(self.observed_from)).then_some(is_there)
     }
 
-    pub(super) fn entry(&self, (group, topic, queue_id): GroupQueue<'_>, offset: i64) -> LedgerEntry {
-        let queue = self.topics.get(topic).and_then(|groups| groups.get(group)?.get(&queue_id));
+    fn queue(&self, (group, topic, queue_id): GroupQueue<'_>) -> Option<&QueueLedger> {
+        self.topics.get(topic)?.get(group)?.get(&queue_id)
+    }
+
+    pub(super) fn entry(&self, place: GroupQueue<'_>, offset: i64) -> LedgerEntry {
+        let queue = self.queue(place);
         let mark = queue.and_then(|queue| queue.spans.get(offset));
         let rewind = queue.and_then(|queue| queue.rewinds.iter().rfind(|(from, _)| *from <= offset));
         LedgerEntry {
@@ -317,9 +321,8 @@ impl Ledger {
     }
 
     /// Returns the offset from which nothing is recorded for a group in a queue.
-    pub(super) fn read_end(&self, (group, topic, queue_id): GroupQueue<'_>) -> i64 {
-        let queue = self.topics.get(topic).and_then(|groups| groups.get(group)?.get(&queue_id));
-        queue.map_or(0, |queue| queue.spans.end())
+    pub(super) fn read_end(&self, place: GroupQueue<'_>) -> i64 {
+        self.queue(place).map_or(0, |queue| queue.spans.end())
     }
 
     /// Returns the groups that have read a topic.
