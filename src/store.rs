@@ -17,6 +17,7 @@
 mod abort_file;
 mod any_queue;
 mod bounds;
+mod by_time;
 mod checkpoint;
 mod clear;
 mod cleared_log;

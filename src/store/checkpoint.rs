@@ -16,6 +16,8 @@
 //! | 104 | version of `lmq/table` |
 //! | 112 | physical offset of the first record that this version does not reflect |
 //! | 120 | 1 from a clean stop until the next start |
+//! | 128 | `RMQLBACK`, if the next field is there |
+//! | 136 | ascending physical offsets of the latest [`SETBACKS_MAX`] setbacks (see `by_time`); 0 in unused places |
 //!
 //! Byte 32 lets a start find the end of the log without reading it from the beginning; the reference writes it too, at
 //! recovery, and ignores it otherwise. Byte 72 says the same as the timestamps, but stays right when the clock is set
@@ -36,6 +38,9 @@ type Mark = (usize, [u8; 8]);
 const SAFE: Mark = (64, *b"RMQLSAFE");
 const WHOLE: Mark = (80, *b"RMQWHOLE");
 const LMQ: Mark = (96, *b"RMQL_LMQ");
+const SETBACKS: Mark = (128, *b"RMQLBACK");
+/// Most setbacks that are noted.
+pub(super) const SETBACKS_MAX: usize = 400;
 /// How far below its timestamps the checkpoint is trusted, milliseconds.
 const SAFETY_MS: i64 = 3_000;
 
@@ -163,10 +168,41 @@ impl Checkpoint {
         self.set_marked(LMQ, Field::LmqVersion, version);
     }
 
+    /// Returns the ascending offsets at which store times may go back, and whether these are all.
+    pub(super) fn setbacks(&self) -> (Vec<i64>, bool) {
+        let mut offsets = read_setbacks(&self.map());
+        let is_complete = offsets.len() < SETBACKS_MAX;
+        // A kill or a power failure may have interrupted a change.
+        offsets.sort_unstable();
+        (offsets, is_complete)
+    }
+
+    /// Notes that the record at this offset may be older than the one before it.
+    #[cold]
+    pub(super) fn note_setback(&self, offset: i64) {
+        let mut map = self.map();
+        let mut offsets = read_setbacks(&map);
+        let Err(place) = offsets.binary_search(&offset) else { return };
+        offsets.insert(place, offset);
+        let (at, mark) = SETBACKS;
+        let latest = &offsets[offsets.len().saturating_sub(SETBACKS_MAX)..];
+        for (field, offset) in map[at + mark.len()..].as_chunks_mut().0.iter_mut().zip(latest) {
+            *field = offset.to_be_bytes();
+        }
+        map[at..at + mark.len()].copy_from_slice(&mark);
+    }
+
     /// Returns once the file is on the disk.
     pub(crate) fn flush(&self, disk: &dyn FileSystem) -> Result<(), Error> {
         let map = self.map();
         let bytes = 0..CHECKPOINT_BYTES as u64;
         disk.sync_mapped(&self.path, bytes, &|| map.flusher().flush()).map_err(Error::io("flush", &self.path))
     }
+}
+
+fn read_setbacks(checkpoint: &[u8]) -> Vec<i64> {
+    let (at, mark) = SETBACKS;
+    let Some(fields) = checkpoint[at..].strip_prefix(&mark) else { return Vec::new() };
+    let offsets = fields.as_chunks().0.iter().take(SETBACKS_MAX).map(|field| i64::from_be_bytes(*field));
+    offsets.filter(|offset| *offset > 0).collect()
 }

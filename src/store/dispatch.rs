@@ -49,6 +49,8 @@ pub(crate) struct Dispatcher {
     pub(crate) last_record: i64,
     /// Store timestamp of the last record looked at.
     pub(crate) timestamp: i64,
+    /// The same, but also known after a start that dispatched nothing.
+    pub(super) previous_ms: i64,
     /// Records that reached their queue.
     pub(crate) dispatched: u64,
     /// Records that could not be used.
@@ -152,6 +154,7 @@ impl Dispatcher {
     }
 
     fn record(&mut self, targets: &Targets<'_>, record: &MessageRecord<'_>) -> Result<(), Error> {
+        self.check_time_order(targets, record.store_timestamp);
         if let Some(deleted) = targets.deleted.filter(|deleted| deleted.covers(record.topic, self.at)) {
             if self.at >= deleted.cleared() {
                 let wanted = Wanted::of(record);
@@ -180,6 +183,15 @@ impl Dispatcher {
             index_record(targets, index, record, &wanted, self.at)?;
         }
         Ok(())
+    }
+
+    /// Notes a setback if the record at `at` has one. Call it before a reader can find the record.
+    #[inline]
+    fn check_time_order(&mut self, targets: &Targets<'_>, store_timestamp: i64) {
+        if store_timestamp < self.previous_ms {
+            targets.checkpoint.note_setback(self.at);
+        }
+        self.previous_ms = store_timestamp;
     }
 
     /// Enters a record in its LMQs, or deletes those that it names.

@@ -1,7 +1,7 @@
-//! Reading: messages of a queue, single records, searches by time and by key.
+//! Reading: messages of a queue, single records, searches by key.
 //!
 //! Nothing is copied: a record is a slice of its mapped file and keeps it mapped. Mirrors `getMessage`,
-//! `getOffsetInQueueByTime`, `queryMessage` and `selectOneMessageByOffset` of `DefaultMessageStore`. Unlike on the
+//! `queryMessage` and `selectOneMessageByOffset` of `DefaultMessageStore`. Unlike on the
 //! reference, a physical offset from a client is accepted only if the queue that the record names points back to it,
 //! and a query returns no messages that merely share a hash.
 
@@ -21,8 +21,8 @@ use super::lmq::is_lmq;
 use super::mapped_file::MappedFile;
 use super::mapped_queue::MappedQueue;
 use super::{
-    Boundary, Error, GetMessageStatus, MessageStore, PhysicalOffset, QueryOutcome, QueueEntry, QueueOffset,
-    QueueSlot, ReadLimits, ReadOutcome,
+    Error, GetMessageStatus, MessageStore, PhysicalOffset, QueryOutcome, QueueEntry, QueueOffset, QueueSlot,
+    ReadLimits, ReadOutcome,
 };
 use crate::wire::message::{MessageRecord, property_name, sys_flag};
 
@@ -370,14 +370,14 @@ impl MessageStore {
     }
 
     /// Returns a queue; one that cannot be read is reported in the log and treated as absent.
-    fn queue(&self, topic: &str, queue_id: i32) -> Option<AnyQueue> {
+    pub(super) fn queue(&self, topic: &str, queue_id: i32) -> Option<AnyQueue> {
         self.find_queue(topic, queue_id).unwrap_or_else(|error| {
             tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
             None
         })
     }
 
-    fn entry(&self, queue: QueueRef<'_>, index: i64) -> Option<QueueEntry> {
+    pub(super) fn entry(&self, queue: QueueRef<'_>, index: i64) -> Option<QueueEntry> {
         queue.unit(self.queues.space(), index).ok().flatten().filter(|entry| !is_blank(entry))
     }
 
@@ -394,29 +394,6 @@ impl MessageStore {
     /// Returns the first message of a queue that is still there; 0 when there is no such queue.
     pub fn min_offset_in_queue(&self, topic: &str, queue_id: i32) -> QueueOffset {
         QueueOffset(self.queue(topic, queue_id).map_or(0, |queue| queue.as_ref().min()))
-    }
-
-    /// Finds a message by the time it was stored; within the queue's bounds, 0 when there is no such queue.
-    pub fn offset_by_time(
-        &self,
-        topic: &str,
-        queue_id: i32,
-        timestamp_ms: i64,
-        boundary: Boundary,
-    ) -> QueueOffset {
-        let Some(queue) = self.queue(topic, queue_id) else { return QueueOffset(0) };
-        let queue = queue.as_ref();
-        let (min, max) = (queue.min(), queue.max());
-        let first_from = |timestamp_ms: i64| {
-            let found = queue.partition(self.queues.space(), (min, max), |entry| {
-                self.log.store_timestamp(entry.physical_offset.0).is_some_and(|stored| stored >= timestamp_ms)
-            });
-            found.unwrap_or(min)
-        };
-        QueueOffset(match boundary {
-            Boundary::Lower => first_from(timestamp_ms),
-            Boundary::Upper => (first_from(timestamp_ms.saturating_add(1)) - 1).max(min),
-        })
     }
 
     /// Returns when a message was stored, milliseconds.
@@ -492,6 +469,12 @@ impl MessageStore {
         })
     }
 
+    /// Returns an outcome that has only the index's last update.
+    pub(crate) fn empty_query_outcome(&self) -> QueryOutcome {
+        let (index_last_update_timestamp, index_last_update_phyoffset) = self.index.last_update();
+        QueryOutcome { records: Vec::new(), index_last_update_timestamp, index_last_update_phyoffset }
+    }
+
     /// Finds messages by a key of their topic: the newest `max` of those stored in `begin_ms..=end_ms`, in log order.
     pub fn query_message(
         &self,
@@ -501,7 +484,7 @@ impl MessageStore {
         begin_ms: i64,
         end_ms: i64,
     ) -> QueryOutcome {
-        let (timestamp, physical) = self.index.last_update();
+        let empty = self.empty_query_outcome();
         let hash = TopicHash::new(topic).key(key);
         let deleted_end = self.deleted().end_of(topic);
         // Twice as many, because some may only share the hash.
@@ -537,11 +520,7 @@ impl MessageStore {
         }
         // A later round may have found a message that arrived meanwhile.
         found.sort_unstable_by_key(|(at, _)| *at);
-        QueryOutcome {
-            records: found.into_iter().map(|(_, record)| record).collect(),
-            index_last_update_timestamp: timestamp,
-            index_last_update_phyoffset: physical,
-        }
+        QueryOutcome { records: found.into_iter().map(|(_, record)| record).collect(), ..empty }
     }
 }
 

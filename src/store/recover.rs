@@ -131,6 +131,7 @@ pub(crate) fn open(
     let ends = found.appenders.last().map_or(from, |last| last.file().offset() + last.file().len() as i64);
     let progress = RecoveryProgress::new(&clock, listener, &progress::CHECKING, from, ends);
     let mut walked = found.walk(from, options.check_crc_on_recover, progress);
+    let last_walked = (walked.end, walked.timestamp);
     let bounds = bounds.map(|of| of(walked.end));
     if let Some(LogBounds { end, .. }) = bounds {
         found.check_member_end(&options, end, reached, walked.end)?;
@@ -186,6 +187,12 @@ pub(crate) fn open(
     }
     let progress = RecoveryProgress::new(&clock, listener, what, dispatched, log.written());
     let mut dispatcher = redispatch(&targets, dispatched..until, progress)?;
+    match last_walked {
+        (end, timestamp) if end == dispatched && timestamp != 0 => dispatcher.previous_ms = timestamp,
+        // A hint's record was compared with the one before it. Otherwise that is unknown; a needless setback does no harm.
+        _ if !by_hint && dispatched > log_min => checkpoint.note_setback(dispatched),
+        _ => {}
+    }
     let (lmqs, must_save_lmqs) = lmqs.finish(queues.space(), &deleted, clock.now_ms());
     // What is dispatched later may be of a deleted topic.
     dispatcher.deleted_until = walked.end;

@@ -2,6 +2,7 @@
 //! them, so that they do not finish what a test leaves undone.
 
 mod basics;
+mod by_time;
 mod cleared_log;
 mod copies;
 mod crash;

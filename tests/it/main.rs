@@ -12,6 +12,7 @@ mod broker_slots;
 mod chaos;
 mod cli;
 mod cli_reference;
+mod clock_reset;
 mod compatibility;
 mod console;
 mod contract;

@@ -2,13 +2,13 @@
 //! tags' hash codes, are searched instead, so that sends cost nothing more and older messages are found too.
 
 use std::collections::BinaryHeap;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 
 use crate::broker::Broker;
 use crate::broker::topic::queue_ids;
-use crate::store::{Boundary, PhysicalOffset, QueueEntry, QueueOffset};
+use crate::store::{PhysicalOffset, QueueEntry, QueueOffset};
 use crate::wire::message::{MessageRecord, property_name, tags_code};
 
 /// Entries that are read at a time.
@@ -45,10 +45,20 @@ impl TagQuery<'_> {
 
     /// Returns where the best `max` matches of a queue are in the log.
     fn in_queue(&self, broker: &Broker, queue_id: i32) -> Vec<i64> {
-        let first_from = |ms| broker.store.offset_by_time(self.topic, queue_id, ms, Boundary::Lower).0;
-        let mut rest =
-            first_from(*self.stored_ms.start())..first_from(self.stored_ms.end().saturating_add(1));
-        let (code, mut found) = (tags_code(self.tag), Vec::new());
+        let times_ms = *self.stored_ms.start()..self.stored_ms.end().saturating_add(1);
+        let mut ranges = broker.store.offsets_stored_in(self.topic, queue_id, 0..i64::MAX, &times_ms);
+        if self.after.is_none() {
+            ranges.reverse();
+        }
+        let mut found = Vec::new();
+        for offsets in ranges {
+            self.add_matches(broker, queue_id, offsets, &mut found);
+        }
+        found
+    }
+
+    fn add_matches(&self, broker: &Broker, queue_id: i32, mut rest: Range<i64>, found: &mut Vec<i64>) {
+        let code = tags_code(self.tag);
         while !rest.is_empty() && found.len() < self.max {
             let count = (rest.end - rest.start).min(BATCH);
             let from = if self.after.is_some() { rest.start } else { rest.end - count };
@@ -62,7 +72,6 @@ impl TagQuery<'_> {
                 entries.iter().filter(|entry| entry.tags_code == code && self.matches(broker, entry));
             found.extend(matches.take(self.max - found.len()).map(|entry| entry.physical_offset.0));
         }
-        found
     }
 
     fn matches(&self, broker: &Broker, entry: &QueueEntry) -> bool {

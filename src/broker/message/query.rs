@@ -12,7 +12,7 @@ use crate::broker::name::is_sending_forbidden;
 use crate::broker::strict::{ApacheVersion, Convenience};
 use crate::header;
 use crate::remoting::{Answer, Call, Outcome, Refusal};
-use crate::store::{PhysicalOffset, QueueOffset};
+use crate::store::{PhysicalOffset, QueryOutcome, QueueOffset};
 use crate::wire::body::stats::{ConsumeQueueData, QueryConsumeQueueResponseBody};
 use crate::wire::code::response;
 use crate::wire::command::{Body, Reply};
@@ -95,11 +95,13 @@ fn query(broker: &Broker, header: &QueryHeader, is_by_tag: bool, after: Option<i
     let keys = broker.keys();
     let max = if header.unique_key_query { keys.default_query_max_num } else { header.max_num };
     let max = max.clamp(1, keys.max_msgs_num_batch) as usize;
-    let mut found =
-        broker.store.query_message(topic, key, after.map_or(max, |_| PAGED_MATCHES_MAX), begin_ms, end_ms);
-    if is_by_tag {
-        found.records = TagQuery { topic, tag: key, stored_ms: begin_ms..=end_ms, max, after }.run(broker);
-    } else if let Some(after) = after {
+    let mut found = if is_by_tag {
+        let records = TagQuery { topic, tag: key, stored_ms: begin_ms..=end_ms, max, after }.run(broker);
+        QueryOutcome { records, ..broker.store.empty_query_outcome() }
+    } else {
+        broker.store.query_message(topic, key, after.map_or(max, |_| PAGED_MATCHES_MAX), begin_ms, end_ms)
+    };
+    if !is_by_tag && let Some(after) = after {
         if found.records.len() == PAGED_MATCHES_MAX {
             let remark =
                 format!("{PAGED_MATCHES_MAX} or more messages have this key; query a shorter time range");

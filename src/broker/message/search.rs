@@ -4,6 +4,7 @@
 //! remembers the latest with the reason, so that a failed wait can say what came instead. Apache has no counterpart.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -75,7 +76,7 @@ pub struct Search {
     /// Whether the newest of those that are there are looked for, and not the oldest; and before what.
     back: Option<Before>,
     /// Only messages that were stored from the first time on and before the second, milliseconds since 1970.
-    times_ms: (Option<i64>, Option<i64>),
+    times_ms: Option<Range<i64>>,
     /// The messages and bytes after which a look ends. A look back ends after [`LOOKED_BACK_MAX`] unless told.
     bound: Option<(usize, usize)>,
     /// Whether it reads the topic's half messages, because a message that is rolled back never reaches the topic itself.
@@ -131,7 +132,8 @@ impl Search {
 
     /// Looks only at messages that were stored from one time on and before another, milliseconds since 1970.
     pub fn between(&mut self, from_ms: Option<i64>, until_ms: Option<i64>) {
-        self.times_ms = (from_ms, until_ms);
+        self.times_ms =
+            from_ms.or(until_ms).map(|_| from_ms.unwrap_or(i64::MIN)..until_ms.unwrap_or(i64::MAX));
     }
 
     /// Gives a look ahead the bound that a look back has.
@@ -267,15 +269,17 @@ impl Search {
             for queue_id in queue_ids(config) {
                 let (min, max) = broker.queue_bounds(name, queue_id);
                 let by_offset = |offset| first_from(broker, name, queue_id, min..max, offset);
-                let by_time = |time_ms| broker.offset_at(name, queue_id, time_ms).clamp(min, max);
                 let known = self.next.get(&queue_id).copied();
                 let known = known.filter(|it| !topic.is_empty() && it.is_valid(broker, name, queue_id));
                 let next = known.map_or_else(|| by_offset(self.since), |it| it.next);
                 self.next.insert(queue_id, cursor(next));
                 let last = back.and_then(|back| back.offset).map_or(max, by_offset);
-                let (from, until) =
-                    (self.times_ms.0.map_or(min, by_time), self.times_ms.1.map_or(max, by_time));
-                let mut unread = next.max(from)..last.min(until);
+                let mut unread = next..last;
+                let in_time = self.times_ms.as_ref().map(|times_ms| {
+                    let ranges = broker.store.offsets_stored_in(name, queue_id, unread.clone(), times_ms);
+                    unread = ranges.first().zip(ranges.last()).map_or(next..next, |(a, z)| a.start..z.end);
+                    ranges
+                });
                 // The last few are read in any case, to say why they do not match.
                 let first = prefilter.as_mut().map(|it| it.first_candidate(queue_id, unread.clone()));
                 let first =
@@ -286,7 +290,9 @@ impl Search {
                     self.next.insert(queue_id, cursor(first));
                     unread.start = first;
                 }
-                messages.add(name, queue_id, unread);
+                for offsets in in_time.as_deref().unwrap_or(std::slice::from_ref(&unread)) {
+                    messages.add(name, queue_id, offsets.start.max(unread.start)..offsets.end);
+                }
             }
         }
         self.read_to = end.0;
@@ -309,6 +315,8 @@ impl Search {
             bytes_read += bytes.as_ref().map_or(0, Bytes::len);
             match bytes.as_ref().and_then(|bytes| Some((bytes, MessageRecord::decode(bytes).ok()?))) {
                 Some((_, record)) if is_half && !self.is_first_half_message(broker, &record) => {}
+                Some((_, record))
+                    if self.times_ms.as_ref().is_some_and(|it| !it.contains(&record.store_timestamp)) => {}
                 Some((bytes, record)) => {
                     if self.is_wanted(bytes, &record, &mut unpacker, &mut bytes_read) {
                         let (wants_more, unpacked) = visit(&record);

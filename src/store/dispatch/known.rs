@@ -60,11 +60,11 @@ impl Dispatcher {
         let KnownRecord { digest, queue, queue_offset, physical_offset, size, store_timestamp } = *record;
         let entry =
             QueueEntry { physical_offset: PhysicalOffset(self.at), size, tags_code: digest.tags_code };
-        if physical_offset != self.at
-            || queue.is_dead()
-            || queue_offset != queue.max()
-            || queues.append(queue, queue_offset, entry)? != Appended::Yes
-        {
+        if physical_offset != self.at || queue.is_dead() || queue_offset != queue.max() {
+            return Ok(false);
+        }
+        self.check_time_order(targets, store_timestamp);
+        if queues.append(queue, queue_offset, entry)? != Appended::Yes {
             return Ok(false);
         }
         self.note_appended(targets, queue, (queue_offset, entry), store_timestamp);

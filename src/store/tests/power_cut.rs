@@ -19,7 +19,7 @@ const QUEUES: usize = 2;
 /// Bytes of a record before its body, when both hosts are of IPv4.
 const BEFORE_BODY_BYTES: i64 = 88;
 /// The mark of a store in use after the system went down: it names another boot.
-const OTHER_START: &str = "1 another-start-of-the-system";
+pub(super) const OTHER_START: &str = "1 another-start-of-the-system";
 
 /// One message that was put.
 #[derive(Clone, Debug)]

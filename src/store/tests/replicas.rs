@@ -8,7 +8,7 @@ use super::moody::{Call, EIO, moody};
 use super::*;
 
 /// Copies what the master has behind the slave's end.
-fn follow(slave: &MessageStore, master: &MessageStore) -> Result<(), ReplicaError> {
+pub(super) fn follow(slave: &MessageStore, master: &MessageStore) -> Result<(), ReplicaError> {
     while let Some(bytes) = master.log_slice(slave.max_physical_offset().0, usize::MAX) {
         slave.append_replica(slave.max_physical_offset().0, &bytes)?;
     }

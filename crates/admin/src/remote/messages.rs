@@ -58,12 +58,12 @@ impl RemoteBackend {
             None => None,
         };
         let indexed = indexed.filter(|brokers| brokers.iter().map(Vec::len).sum::<usize>() < SAME_KEY_MAX);
+        let matching = |bytes: &Bytes| {
+            filter.apply(bytes).filter(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms))
+        };
         let (mut messages, older) = if let Some(brokers) = indexed {
-            let matching = |records: &Vec<Bytes>| {
-                let found = records.iter().filter_map(|bytes| filter.apply(bytes));
-                found.filter(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms)).collect()
-            };
-            let found = merge_as_stored(brokers.iter().map(matching), |message| message);
+            let of_broker = |records: &Vec<Bytes>| records.iter().filter_map(matching).collect();
+            let found = merge_as_stored(brokers.iter().map(of_broker), |message| message);
             (found.into_iter().rev().take(max).collect(), None)
         } else {
             let open = async |queue: QueueState| -> anyhow::Result<BackwardReader> {
@@ -80,7 +80,7 @@ impl RemoteBackend {
                 Ok(BackwardReader { queue, min: min.max(0), from: end, records: Vec::new() })
             };
             let readers = try_join_all(snapshot.queues(topic).into_iter().map(open)).await?;
-            scan_backwards(&self.cluster, readers, &filter, max).await?
+            scan_backwards(&self.cluster, readers, &matching, max).await?
         };
         if topic.starts_with(DLQ_PREFIX) {
             for message in messages.iter_mut().take(DEAD_LETTER_STATES_MAX) {
@@ -180,7 +180,7 @@ impl BackwardReader {
 async fn scan_backwards(
     cluster: &Cluster,
     mut readers: Vec<BackwardReader>,
-    filter: &MessageFilter,
+    matching: &(dyn Fn(&Bytes) -> Option<Message> + Sync),
     max: usize,
 ) -> anyhow::Result<(Vec<Message>, Option<String>)> {
     let (clock, mut found) = (Clock::new(), Vec::new());
@@ -191,7 +191,7 @@ async fn scan_backwards(
         try_join_all(readers.iter_mut().map(|reader| reader.fill(cluster))).await?;
         let newest = readers.iter_mut().max_by(|one, other| one.compare_last(other));
         let Some(record) = newest.and_then(|reader| reader.records.pop()) else { break };
-        found.extend(filter.apply(&record.bytes));
+        found.extend(matching(&record.bytes));
     }
     let has_older = readers.iter().any(|reader| reader.end() > reader.min);
     let cursor = |reader: &BackwardReader| {
