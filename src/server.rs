@@ -284,7 +284,7 @@ impl Server {
             life: back.clone(),
             start_faults: ArcSwap::default(),
             seed_file: seed_file.map(Arc::new),
-            is_durable: !settings.ephemeral,
+            is_durable: store::temporary::Directory::of(&settings.data_dir).is_none(),
         });
         let name_server = match &sockets.name_server {
             Some(socket) => {

@@ -71,6 +71,7 @@ async fn try_run(
         Some(evidence) => SmallStore::configure(&mut settings, &evidence.data_dir())?,
         None => None,
     };
+    let temporary = evidence.as_ref().and_then(|evidence| evidence.mark_data_temporary(&settings));
     let _copies = seed::make_rereadable(&mut settings)?;
     security::add_token(&mut settings);
     let faults = args.fault.as_deref().map(faults_of).transpose()?.unwrap_or_default();
@@ -139,6 +140,9 @@ async fn try_run(
     let kept_data = wanted.as_ref().map(Evidence::data_dir);
     let kept = wanted.map(|evidence| evidence.keep(broker.as_deref(), &at_the_end));
     drop(broker);
+    if let Some(mark) = temporary.as_ref().filter(|_| !has_failed) {
+        mark.discard();
+    }
     running.stop(&mut signals).await;
     // The server has written there until now.
     drop(unwanted);

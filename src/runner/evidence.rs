@@ -21,8 +21,10 @@ use tempfile::TempDir;
 use super::chaos::{self, ChaosReport};
 use crate::broker::Broker;
 use crate::broker::doctor::Finding;
+use crate::config::Settings;
 use crate::escape;
 use crate::lifecycle::spawn_blocking;
+use crate::store::temporary::Mark;
 use crate::testing::evidence::write_state;
 
 /// Most directories in `workers/`; the oldest are deleted.
@@ -45,6 +47,13 @@ impl Evidence {
     /// Returns the directory for the server's data.
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.dir.path().join("data")
+    }
+
+    /// Makes the stores in that directory temporary, as they are without `--keep-on-fail`. They still write all their files
+    /// when they stop, unless the mark is discarded.
+    pub(crate) fn mark_data_temporary(&self, settings: &Settings) -> Option<Mark> {
+        let directory = std::path::absolute(self.data_dir()).ok()?;
+        (settings.data_dir == directory).then(|| Mark::new(&directory))
     }
 
     /// Creates the file for the server's log.

@@ -77,22 +77,24 @@ impl SmallStore {
         cut.map(drop).context("cannot shrink the kept commit log")
     }
 
-    /// Cuts every broker's log to one length, and returns it. A log that has outgrown its first file stays as it is.
+    /// Cuts every broker's log to one length, and returns it. A log of several files stays as it is.
     fn cut_logs(&self) -> anyhow::Result<Option<u64>> {
         let mut files = Vec::new();
         for root in &self.roots {
-            files.extend(list(&root.join("commitlog"))?.files);
-        }
-        if files.is_empty() || files.iter().any(|file| file.offset != 0) {
-            return Ok(None);
+            let of_broker = list(&root.join("commitlog"))?.files;
+            if of_broker.len() > 1 {
+                return Ok(None);
+            }
+            files.extend(of_broker);
         }
         let mut bytes = LOG_BYTES_MIN;
         for file in &files {
             bytes = bytes.max((end_of_records(&file.path)? + END_MARK_BYTES).next_multiple_of(1 << 20));
         }
-        if files.iter().any(|file| file.bytes <= bytes) {
-            return Ok(None);
-        }
+        // After a reset has deleted the log, it begins at a later offset, which must be a multiple of its files' length.
+        let fits = |bytes: &u64| files.iter().all(|file| file.offset.unsigned_abs().is_multiple_of(*bytes));
+        let present = files.iter().map(|file| file.bytes).min().unwrap_or(0);
+        let Some(bytes) = (bytes..present).step_by(1 << 20).find(fits) else { return Ok(None) };
         for file in &files {
             OpenOptions::new().write(true).open(&file.path)?.set_len(bytes)?;
         }

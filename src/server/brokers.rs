@@ -51,7 +51,7 @@ pub(super) struct BrokerSlots {
     pub(super) seed_file: Option<Arc<SeedFile>>,
     /// The gRPC endpoint for clients on this machine, `host:port`.
     pub(super) grpc: Option<String>,
-    /// Whether the data outlive the process.
+    /// Whether the data must survive a crash.
     pub(super) is_durable: bool,
 }
 

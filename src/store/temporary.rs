@@ -2,7 +2,7 @@
 //!
 //! A store in such a directory skips what only a later process needs: it flushes nothing, keeps small consume queues in
 //! memory (see `consume_queue::in_memory`), and writes nothing when its server stops. Flushes still advance the flushed
-//! offset, so SYNC_FLUSH and injected flush faults behave as usual. A broker that stops while its server runs on writes
+//! offset, so SYNC_FLUSH and injected flush faults behave as usual. A broker that stops before its directory is discarded writes
 //! all its files. The directory of a killed process opens as after a power failure: its queues are built again from the log.
 
 use std::fs::File;

@@ -342,6 +342,62 @@ fn a_kept_log_longer_than_the_minimum_loses_nothing() {
 }
 
 #[test]
+fn a_reset_frees_the_log_of_a_store_that_is_kept_later() {
+    for count in [0, 200] {
+        let home = home();
+        let run = Run::start(&home, "--keep-on-fail kept");
+        for _ in 0..400 {
+            send(&run.web, &"x".repeat(50 << 10));
+        }
+        call(&run.web, "reset", &json!({}));
+        let log = evidence(&home).join("data/broker/commitlog");
+        assert!(!log.join(format!("{:020}", 0)).exists());
+        for _ in 0..count {
+            send(&run.web, &"y".repeat(50 << 10));
+        }
+        let stderr = run.finish(1);
+        assert!(apparent_bytes(&log) <= 16 << 20, "{stderr}");
+
+        fs::rename(evidence(&home).join("data"), home.path("data")).unwrap();
+        let report = home.says("rmq-lite store check data");
+        assert!(report.contains(&format!(" {count} messages in ")) && report.contains("clean: "), "{report}");
+        let again = Run::start(&home, "--data-dir data");
+        send(&again.web, "later");
+        call(&again.web, "expect", &json!({"topic": "orders", "count": count + 1, "settle": "1ms"}));
+        again.finish(0);
+    }
+}
+
+/// A temporary store has most queues only in memory, and writes its tables later.
+#[test]
+fn a_kept_store_has_all_queues_and_groups() {
+    for flags in ["", "--slave --set flushDiskType=SYNC_FLUSH", "--raft 3"] {
+        let home = home();
+        let run = Run::start(&home, &format!("--keep-on-fail kept {flags}"));
+        for number in 0..50 {
+            call(&run.web, "messages", &json!({"topic": format!("t{number}"), "body": "one"}));
+        }
+        home.says("rmq-lite consume t49 --group g --count 1 --data-dir kept/*/data");
+        run.finish(1);
+
+        fs::rename(evidence(&home).join("data"), home.path("data")).unwrap();
+        let report = home.says("rmq-lite store check data");
+        assert!(report.contains("clean: "), "{flags}: {report}");
+        let again = Run::start(&home, &format!("--data-dir data {flags}"));
+        for number in 0..50 {
+            call(&again.web, "await", &json!({"topic": format!("t{number}"), "count": 1}));
+        }
+        let topic = call(&again.web, "topics/t49", &Value::Null);
+        assert_eq!(
+            (&topic["groups"][0]["group"], &topic["groups"][0]["lag"]),
+            (&json!("g"), &json!(0)),
+            "{flags}: {topic}"
+        );
+        again.finish(0);
+    }
+}
+
+#[test]
 fn a_store_outside_the_evidence_keeps_its_file_sizes() {
     let home = home();
     let run = Run::start(&home, "--keep-on-fail kept --data-dir data");
