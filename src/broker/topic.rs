@@ -300,7 +300,7 @@ pub(super) fn delete(broker: &Arc<Broker>, topic: &str) -> Result<(), CodedRefus
                 slave.saving.soon();
             }
             broker.events.forget_topic(&topic);
-            broker.forget_passed_delivery_times(Some(&topic));
+            broker.forget_passed_delivery_time(&topic);
             if broker.keys().auto_delete_unused_stats {
                 broker.stats.forget_topic(&topic);
             }

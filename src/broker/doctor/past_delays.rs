@@ -10,9 +10,18 @@ use super::{Look, OF_A_KIND_MAX, Symptom, subject};
 use crate::broker::Broker;
 use crate::broker::name::is_group_topic;
 
-/// The latest topics with such a message, oldest first, each with the clock's lead in milliseconds.
+/// The latest topics with such a message, oldest first.
 #[derive(Default)]
-pub(super) struct Records(Mutex<VecDeque<(String, i64)>>);
+pub(super) struct Records(Mutex<VecDeque<PassedTime>>);
+
+#[derive(Clone)]
+struct PassedTime {
+    topic: String,
+    /// The clock's lead when the message was sent.
+    ahead_ms: i64,
+    /// Whether the clock was reset since. A test's teardown does that, so the record may still explain a failure.
+    is_remedied: bool,
+}
 
 impl Records {
     pub(super) fn clear(&self) {
@@ -21,9 +30,14 @@ impl Records {
 }
 
 impl Broker {
-    /// Drops the record of one topic, or those of all.
-    pub(in crate::broker) fn forget_passed_delivery_times(&self, topic: Option<&str>) {
-        self.doctor.past_delays.0.lock().retain(|(known, _)| topic.is_some_and(|topic| known != topic));
+    /// Drops the record of a topic.
+    pub(in crate::broker) fn forget_passed_delivery_time(&self, topic: &str) {
+        self.doctor.past_delays.0.lock().retain(|known| known.topic != topic);
+    }
+
+    /// Keeps the records only for the reports of failed tests.
+    pub(in crate::broker) fn passed_delivery_times_were_remedied(&self) {
+        self.doctor.past_delays.0.lock().iter_mut().for_each(|known| known.is_remedied = true);
     }
 
     /// Notes a message whose delivery time has passed, if it has passed only by the server's clock.
@@ -35,16 +49,16 @@ impl Broker {
             return;
         }
         let mut topics = self.doctor.past_delays.0.lock();
-        topics.retain(|(known, _)| known != topic);
+        topics.retain(|known| known.topic != topic);
         if topics.len() == OF_A_KIND_MAX {
             topics.pop_front();
         }
-        topics.push_back((topic.to_owned(), ahead_ms));
+        topics.push_back(PassedTime { topic: topic.to_owned(), ahead_ms, is_remedied: false });
     }
 }
 
 pub(super) fn delivery_time_passed(look: &Look<'_>) -> Vec<Symptom> {
-    let found = |(topic, ahead_ms): &(String, i64)| Symptom {
+    let found = |PassedTime { topic, ahead_ms, .. }: &PassedTime| Symptom {
         subject: subject::topic(topic),
         detail: coded!(
             "delivery-time-passed",
@@ -60,7 +74,9 @@ pub(super) fn delivery_time_passed(look: &Look<'_>) -> Vec<Symptom> {
         evidence: json!({"topic": topic, "ahead_ms": ahead_ms}),
     };
     let topics = look.broker.doctor.past_delays.0.lock().clone();
-    topics.iter().rev().filter(|(topic, _)| look.broker.topics.get(topic).is_some()).map(found).collect()
+    let counts =
+        |it: &&PassedTime| (look.is_over || !it.is_remedied) && look.broker.topics.get(&it.topic).is_some();
+    topics.iter().rev().filter(counts).map(found).collect()
 }
 
 #[cfg(test)]
@@ -106,6 +122,9 @@ mod tests {
         kit.clock.return_to(0);
         kit.broker.clock_was_set_back();
         assert_eq!(subjects(), [""; 0]);
+        let at_the_end = kit.broker.findings_at_the_end();
+        let passed = at_the_end.iter().filter(|finding| finding.id == "delivery-time-passed");
+        assert_eq!(Vec::from_iter(passed.map(|finding| &*finding.subject)), ["topic kept"]);
     }
 
     #[tokio::test]
@@ -126,6 +145,6 @@ mod tests {
             ("initMode", "0"),
         ];
         assert_eq!(client.call(request::POP_MESSAGE, &pop, "").await.code, 0);
-        assert_eq!(*kit.broker.doctor.past_delays.0.lock(), []);
+        assert!(kit.broker.doctor.past_delays.0.lock().is_empty());
     }
 }

@@ -83,7 +83,7 @@ impl Broker {
 
     /// Keeps messages with a due time far ahead from blocking their delay level, and the doctor from blaming the clock.
     pub(crate) fn clock_was_set_back(&self) {
-        self.forget_passed_delivery_times(None);
+        self.passed_delivery_times_were_remedied();
         self.schedule.reschedule();
         self.compaction.reschedule();
     }
