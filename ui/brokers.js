@@ -52,6 +52,7 @@ export function alertsOf(overview) {
   const {groups_blocked: blocked, groups_unhealthy: unhealthy} = overview.totals;
   const alerts = brokerAlerts(overview);
   if (overview.broker?.refusal_text) alerts.push({tone: 'bad', text: overview.server.cluster ? say`broker unreachable` : say`rejecting messages`});
+  if (overview.server.rejects_connections) alerts.push({tone: 'bad', text: say`rejecting connections`});
   if (blocked > 0) alerts.push({tone: 'bad', text: blocked === 1 ? say`1 group blocked` : say`${count(blocked)} groups blocked`});
   if (unhealthy > 0) alerts.push({tone: 'warn', text: unhealthy === 1 ? say`1 group needs attention` : say`${count(unhealthy)} groups need attention`});
   return [...alerts.filter(({tone}) => tone === 'bad'), ...alerts.filter(({tone}) => tone === 'warn')];

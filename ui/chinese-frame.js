@@ -155,6 +155,7 @@ export const frame = {
   'paused': '已暂停',
   'quorum lost': '已失去多数派',
   'registered': '已注册',
+  'rejecting connections': '正在拒绝连接',
   'rejecting messages': '正在拒绝消息',
   'removed': '已移除',
   'replication delayed': '复制被延迟',

@@ -50,7 +50,9 @@ async fn connections_leave_files_to_the_store() {
     let is_reported = async || {
         http(web, "GET", "doctor", &Value::Null).await.1.to_string().contains("connections-rejected")
     };
+    let in_overview = async || http(web, "GET", "overview", &Value::Null).await.1["server"].clone();
     assert!(is_reported().await);
+    assert_eq!(in_overview().await["rejects_connections"], true);
     for number in 0..20 {
         let send = send_request(&format!("T{number}"), 0, "").with_body("x");
         assert_eq!(client.call(send, LIMIT).await.unwrap().code, response::SUCCESS, "{number}");
@@ -67,6 +69,7 @@ async fn connections_leave_files_to_the_store() {
     };
     tokio::time::timeout(LIMIT, served).await.expect("there are places again");
     tokio::time::timeout(LIMIT, async { while is_reported().await {} }).await.expect("the finding is gone");
+    assert_eq!(in_overview().await.get("rejects_connections"), None);
     child.kill().unwrap();
     child.wait().unwrap();
     let mut log = String::new();

@@ -242,6 +242,19 @@ test('a blocked group turns the header and the pending tile red', async () => {
   await page.close();
 });
 
+test('the header says when the server rejects connections', async () => {
+  const page = await open();
+  // `tests/it/scarcity.rs` gets this field from a server that has run out of files.
+  await page.route(/api\/v1\/overview/, async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({response, body: (await response.text()).replace('"server":{', '"server":{"rejects_connections":true,')});
+  });
+  await page.reload();
+  await status(page, 'bad', 'rejecting connections').waitFor();
+  await page.unrouteAll({behavior: 'ignoreErrors'});
+  await page.close();
+});
+
 test('the history is there when a page opens, has a gap for the stopped master, and ignores the clock', async (t) => {
   const desk = await client();
   t.after(desk.close);

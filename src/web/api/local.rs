@@ -76,6 +76,7 @@ impl Backend for LocalBackend {
                 namesrv: state.name_server_address.clone(),
                 grpc: state.control().grpc_address(),
                 cluster: None,
+                rejects_connections: crate::descriptors::are_connections_rejected(),
             };
             let registered = state.name_server.iter().flat_map(|name_server| name_server.brokers());
             let local_brokers = health::local_brokers(&state);

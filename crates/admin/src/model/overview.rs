@@ -130,6 +130,9 @@ pub struct ServerState {
     /// Only from `rmq-lite console`: the NameServers of the cluster that it shows. Values that brokers do not report are null.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
+    /// True while the process rejects new connections because of its open file limit; absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rejects_connections: bool,
 }
 
 /// The broker in this process. `rmq-lite console` adds up all masters.

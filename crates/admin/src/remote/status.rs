@@ -43,6 +43,7 @@ impl ClusterSnapshot {
                 Some(format!("{host}:{}", broker.figure("grpcServerPort")?))
             }),
             cluster: Some(name_servers.to_owned()),
+            rejects_connections: false,
         };
         let named =
             |broker: &RegisteredBroker| RegisteredBroker { member: self.raft_name(broker), ..broker.clone() };
