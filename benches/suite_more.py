@@ -9,7 +9,7 @@ import subprocess
 import time
 from collections.abc import Callable
 
-from . import grpc, remoting
+from . import grpc, remoting, seeded_run
 from .apache import Apache, Setup
 from .generator import metered
 from .lab import Lab, Load
@@ -454,6 +454,7 @@ LOADS = [
     Load("raft-sigkill", lambda lab: raft_signal(lab, signal.SIGKILL), failover_rows("SIGKILL")),
     Load("raft-catch-up", raft_catch_up, [Row("Raft, an empty member catches up, MB/s", "mb_per_second", at_least=400)]),
     Load("run", run_command, [Row("`rmq-lite run -- true`, ms", "one_ms"), Row("50 of them in parallel, ms", "fifty_ms")]),
+    seeded_run.LOAD,
     Load(
         "fixtures",
         fixtures,
