@@ -24,7 +24,8 @@ def run_tests(lab: Lab, *flags: Word) -> Figures:
         seed.write_text((json.dumps({"topic": "seeded", "body": "x" * 1024}) + "\n") * SEEDED_MESSAGES)
         # The command waits while this process acts as its tests.
         command = words([lab.binary, "run", "--seed", seed, *flags, "--", "sh", "-c", "echo $RMQ_LITE_WEB; cat"])
-        process = subprocess.Popen(command, env=scratch.environment, cwd=scratch.home, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        pipe = subprocess.PIPE
+        process = subprocess.Popen(command, env=scratch.environment, cwd=scratch.home, stdin=pipe, stdout=pipe)
         stack.callback(kill, process)
         address = process.stdout.readline().decode() if process.stdout else ""
         if not address:

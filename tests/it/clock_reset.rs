@@ -56,7 +56,7 @@ async fn assert_searches(server: &Server, between: jiff::Timestamp) {
             let found = ask(server, request(code::QUERY_MESSAGE, &fields)).await;
             let found =
                 MessageRecord::decode_all(&found.body).map(|record| char::from(record.unwrap().body[0]));
-            assert_eq!(String::from_iter(found), wanted, "{index} from {begin}");
+            assert_eq!(found.collect::<String>(), wanted, "{index} from {begin}");
         }
     }
     let before_g = (between - jiff::SignedDuration::from_mins(11 * 60 + 30)).as_millisecond().to_string();

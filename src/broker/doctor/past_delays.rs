@@ -124,7 +124,7 @@ mod tests {
         assert_eq!(subjects(), [""; 0]);
         let at_the_end = kit.broker.findings_at_the_end();
         let passed = at_the_end.iter().filter(|finding| finding.id == "delivery-time-passed");
-        assert_eq!(Vec::from_iter(passed.map(|finding| &*finding.subject)), ["topic kept"]);
+        assert_eq!(passed.map(|finding| &*finding.subject).collect::<Vec<_>>(), ["topic kept"]);
     }
 
     #[tokio::test]

@@ -15,8 +15,8 @@ fn assert_searches(store: &MessageStore, queue_id: i32, stamps: &[i64], random: 
         let wanted =
             (0..).zip(stamps).filter(|(_, stamp)| times_ms.contains(stamp)).map(|(offset, _)| offset);
         assert_eq!(
-            Vec::from_iter(ranges.into_iter().flatten()),
-            Vec::from_iter(wanted),
+            ranges.into_iter().flatten().collect::<Vec<_>>(),
+            wanted.collect::<Vec<_>>(),
             "{times_ms:?} in {stamps:?}"
         );
 
@@ -76,9 +76,9 @@ fn ranges_lose_no_message_when_the_oldest_setbacks_are_forgotten() {
         put(&store, "T", 0, "now");
     }
     let ahead = BEGIN_MS + 12 * 3_600_000..i64::MAX;
-    let found = Vec::from_iter(store.offsets_stored_in("T", 0, 0..i64::MAX, &ahead).into_iter().flatten());
+    let found: Vec<_> = store.offsets_stored_in("T", 0, 0..i64::MAX, &ahead).into_iter().flatten().collect();
     let (unordered, end) = (2 * forgotten as i64 + 1, 2 * (SETBACKS_MAX + forgotten) as i64);
-    assert_eq!(found, Vec::from_iter((0..end).filter(|offset| *offset < unordered || offset % 2 == 0)));
+    assert_eq!(found, (0..end).filter(|offset| *offset < unordered || offset % 2 == 0).collect::<Vec<_>>());
 }
 
 #[test]
