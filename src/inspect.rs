@@ -9,9 +9,11 @@
 pub(crate) mod check;
 pub(crate) mod export;
 pub(crate) mod import;
+pub(crate) mod parsed_seed;
 pub(crate) mod repair;
 pub(crate) mod seed;
 pub(crate) mod seed_backup;
+mod seed_line;
 pub(crate) mod seed_marker;
 pub(crate) mod sizes;
 pub(crate) mod typed_seed;

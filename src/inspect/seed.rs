@@ -197,14 +197,19 @@ pub(crate) fn read(
     delay_level_ms: &[u64],
     now_ms: i64,
 ) -> anyhow::Result<(Snapshot, Vec<String>)> {
-    let mut seed = Seed { now_ms, body_max, delay_level_ms, ..Seed::default() };
-    let warnings = typed_seed::read(bytes, source, now_ms, &mut |line| seed.add(line, source))?;
+    let mut seed = Seed::new(body_max, delay_level_ms, now_ms);
+    let warnings = typed_seed::read(bytes, source, now_ms, &mut |it| seed.add(it.line, source))?;
     Ok((seed.snapshot()?, warnings))
+}
+
+/// Returns a random ID for a message that has none.
+pub(super) fn new_message_id() -> String {
+    format!("{:032X}", fastrand::u128(..))
 }
 
 /// What was read so far.
 #[derive(Default)]
-struct Seed<'a> {
+pub(super) struct Seed<'a> {
     now_ms: i64,
     body_max: usize,
     delay_level_ms: &'a [u64],
@@ -223,8 +228,12 @@ struct Seed<'a> {
     awaits_end: bool,
 }
 
-impl Seed<'_> {
-    fn add(&mut self, line: Line, source: Source<'_>) -> anyhow::Result<()> {
+impl<'a> Seed<'a> {
+    pub(super) fn new(body_max: usize, delay_level_ms: &'a [u64], now_ms: i64) -> Self {
+        Self { now_ms, body_max, delay_level_ms, ..Self::default() }
+    }
+
+    pub(super) fn add(&mut self, line: Line, source: Source<'_>) -> anyhow::Result<()> {
         // Not `legal_topic`: earlier releases exported the offsets of groups in the broker's own topics, too.
         let legal_pair = |topic: &str, group: &str| {
             validate_kept_topic(topic).map_err(anyhow::Error::msg).and_then(|()| legal_group(group))
@@ -329,7 +338,7 @@ impl Seed<'_> {
         let queue_id = self.queue_of(&message)?;
         let (topic, queue_id) = self.redirect(&message, queue_id, store_timestamp, &mut properties);
         if property(&properties, UNIQ_KEY).is_none() {
-            let key = format!("{:032X}", fastrand::u128(..));
+            let key = new_message_id();
             if properties.len() + UNIQ_KEY.len() + key.len() + 2 <= PROPERTIES_BYTES_MAX {
                 append_property(&mut properties, UNIQ_KEY, &key);
             }
@@ -423,7 +432,7 @@ impl Seed<'_> {
         (TIMER_TOPIC, 0)
     }
 
-    fn snapshot(self) -> anyhow::Result<Snapshot> {
+    pub(super) fn snapshot(self) -> anyhow::Result<Snapshot> {
         ensure!(
             !self.awaits_end,
             "the `end` line is missing, so the export is incomplete; run `rmq-lite export` again"

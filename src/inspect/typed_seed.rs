@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
 use super::export::{Line, MessageLine};
+use super::seed_line::{SeedLine, Timing, Varying};
 use super::users::{self, Source, UserLine};
 use crate::broker::name::{check_group, check_kept_topic};
 use crate::broker::topic::perm;
@@ -70,11 +71,11 @@ const KINDS: [(&str, Kind); 5] = [
 /// Passes each line of a seed file to `each`, and returns warnings. Errors, those of `each` too, name the line of the file.
 ///
 /// Delays count from `now_ms` plus the offset of the file's clock.
-pub(crate) fn read(
+pub(super) fn read(
     bytes: &[u8],
     source: Source<'_>,
     now_ms: i64,
-    each: &mut dyn FnMut(Line) -> anyhow::Result<()>,
+    each: &mut dyn FnMut(SeedLine) -> anyhow::Result<()>,
 ) -> anyhow::Result<Vec<String>> {
     let text = document::decode(bytes)?;
     let mut seed = Reader {
@@ -103,8 +104,13 @@ pub(crate) fn read(
     Ok(seed.warnings)
 }
 
+/// Names the line of the file in an error about its content.
+pub(super) fn rejected(number: usize, cause: &anyhow::Error) -> Error {
+    Error::new(number, coded!("seed-line-rejected", "{cause}", cause = format!("{cause:#}")))
+}
+
 struct Reader<'a> {
-    each: &'a mut dyn FnMut(Line) -> anyhow::Result<()>,
+    each: &'a mut dyn FnMut(SeedLine) -> anyhow::Result<()>,
     source: Source<'a>,
     now_ms: i64,
     ahead_ms: i64,
@@ -157,6 +163,10 @@ impl Reader<'_> {
     }
 
     fn emit(&mut self, number: usize, line: Line) -> Result<(), Error> {
+        self.emit_varying(number, line, None)
+    }
+
+    fn emit_varying(&mut self, number: usize, line: Line, varying: Option<Varying>) -> Result<(), Error> {
         self.note(&line);
         match &line {
             Line::Message(message) => {
@@ -170,9 +180,7 @@ impl Reader<'_> {
             Line::Clock { ahead_ms } => check_skew_ms(*ahead_ms).map_err(|text| Error::new(number, text))?,
             _ => {}
         }
-        (self.each)(line).map_err(|cause| {
-            Error::new(number, coded!("seed-line-rejected", "{cause}", cause = format!("{cause:#}")))
-        })
+        (self.each)(SeedLine { number, line, varying }).map_err(|cause| rejected(number, &cause))
     }
 
     /// Remembers what messages depend on.
@@ -219,7 +227,8 @@ impl Reader<'_> {
         }
         if kind == Kind::User {
             let user = users::parse(item.node.clone(), self.source)?;
-            return self.emit(item.node.line, Line::User(UserLine::Checked(user)));
+            let varying = Varying::User(Box::new(item.node.clone()));
+            return self.emit_varying(item.node.line, Line::User(UserLine::Checked(user)), Some(varying));
         }
         if is_exported(kind, &item.node) {
             self.note(&exported(&item.node)?);
@@ -351,9 +360,16 @@ impl Reader<'_> {
             let config = TopicConfig::new(message.topic, NEW_TOPIC_QUEUES, perm::READ | perm::WRITE);
             return self.emit(number, Line::Topic { config });
         }
+        let timing = Timing {
+            delay: message.delay,
+            deliver_at_ms: message.deliver_at_ms,
+            stored_deliver_ms: stored.deliver_ms,
+            ahead_ms: self.ahead_ms,
+        };
+        let stored = MessageLine { deliver_ms: timing.deliver_ms(self.now_ms), ..stored };
         let line = self.line_of(&message, stored).map_err(|text| Error::new(number, text))?;
         self.warn_of_merged_priority(&message);
-        self.emit(number, Line::Message(line))
+        self.emit_varying(number, Line::Message(line), Some(Varying::Message(timing)))
     }
 
     /// Warns when a message creates a topic whose name differs from another one only in case, `_` and `-`.
@@ -442,16 +458,12 @@ impl Reader<'_> {
             queue_id
         });
         let half = stored.half || message.transaction == Some(Decision::Pending);
-        let now_ms = self.now_ms.saturating_add(self.ahead_ms);
-        let due_ms = message.delay.map(|delay| now_ms.saturating_add(delay.as_millis() as i64));
-        let due_ms = due_ms.or(message.deliver_at_ms).filter(|due_ms| *due_ms > now_ms);
         let properties = message.properties_text()?;
         let properties = message::properties(&properties).filter(|(_, value)| !value.is_empty());
         let text = std::str::from_utf8(&message.body).ok();
         Ok(MessageLine {
             topic: message.topic.clone(),
             queue_id: Some(queue_id),
-            deliver_ms: due_ms.or(stored.deliver_ms),
             half,
             properties: properties.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
             text: text.map(str::to_owned),

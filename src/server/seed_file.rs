@@ -1,6 +1,7 @@
-//! The file of `--seed`: read once at the start, and parsed again at each reset, so that its delays count from the reset.
+//! The file of `--seed`: read once at the start, and turned into messages again at each reset, so that its delays count from the reset.
 
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use rmq_lite_text::{CodedText, coded};
 
@@ -9,16 +10,22 @@ use crate::broker::Broker;
 use crate::broker::snapshot::Snapshot;
 use crate::clock::Clock;
 use crate::config::Settings;
+use crate::inspect::parsed_seed::ParsedSeed;
 use crate::inspect::seed;
 use crate::inspect::users::Source;
 
 /// The log target of a seed file's warnings. The command line prints them itself, whatever the log level is.
 pub(crate) const SEED_WARNINGS: &str = "rmq_lite::server::seed_file::warnings";
 
+/// Most messages and bytes of a file whose parsed lines are kept; these take several times the memory of short messages.
+const KEPT_MAX: (usize, usize) = (200_000, 128 << 20);
+
 /// The content of the seed file as it was at the start.
 pub(super) struct SeedFile {
     path: PathBuf,
     bytes: Vec<u8>,
+    /// Filled by the first reset; `None` if the file is too large for that.
+    parsed: Option<OnceLock<ParsedSeed>>,
     /// How far the file sets the clock ahead.
     skew_ms: i64,
     /// Each with the path and the line.
@@ -44,24 +51,29 @@ impl SeedFile {
         for warning in &warnings {
             tracing::warn!(target: SEED_WARNINGS, "{warning}");
         }
-        Ok((Self { path: path.to_owned(), bytes, skew_ms: snapshot.skew_ms, warnings }, snapshot))
+        let parsed = (snapshot.messages() <= KEPT_MAX.0 && bytes.len() <= KEPT_MAX.1).then(OnceLock::new);
+        Ok((Self { path: path.to_owned(), bytes, parsed, skew_ms: snapshot.skew_ms, warnings }, snapshot))
     }
 
-    /// Parses the file for a reset, after which the clock is as the file says or, with `keeps_clock`, as it is now.
+    /// Returns the state for a reset, after which the clock is as the file says or, with `keeps_clock`, as it is now.
     pub(super) fn parse(&self, broker: &Broker, keeps_clock: bool) -> Result<Snapshot, CodedText> {
         let (options, clock) = (broker.store().options(), broker.clock());
         let now_ms = if keeps_clock { clock.now_ms() - self.skew_ms } else { clock.unskewed_ms() };
-        seed::read(
-            &self.bytes,
-            Source::File(&self.path),
-            options.max_message_bytes,
-            &options.message_delay_level_ms,
-            now_ms,
-        )
-        .map(|(snapshot, _)| snapshot)
-        .map_err(|cause| {
+        self.snapshot(options.max_message_bytes, &options.message_delay_level_ms, now_ms).map_err(|cause| {
             let (path, cause) = (self.path.display().to_string(), format!("{cause:#}"));
             coded!("seed-reload-failed", "cannot reload the seed file {path}: {cause}", path, cause)
         })
+    }
+
+    fn snapshot(&self, body_max: usize, levels: &[u64], now_ms: i64) -> anyhow::Result<Snapshot> {
+        let source = Source::File(&self.path);
+        let Some(kept) = &self.parsed else {
+            return seed::read(&self.bytes, source, body_max, levels, now_ms).map(|(snapshot, _)| snapshot);
+        };
+        let parsed = match kept.get() {
+            Some(parsed) => parsed,
+            None => ParsedSeed::read(&self.bytes, source).map(|parsed| kept.get_or_init(|| parsed))?,
+        };
+        parsed.snapshot(source, body_max, levels, now_ms)
     }
 }
