@@ -80,6 +80,7 @@ async fn try_run(
         Ok(running) => running,
         Err(code) => return Ok(code),
     };
+    stderr::if_error(small_store.as_ref().map_or(Ok(()), SmallStore::record_sizes));
     if had_data && settings.seed.is_none() {
         // A variable or a configuration file may have selected it without the user noticing.
         let root = settings.broker.store_root().display();
@@ -119,7 +120,7 @@ async fn try_run(
 
     let has_failed = ended.as_ref().is_ok_and(|status| !status.success());
     let broker = running.server.broker().filter(|_| has_failed);
-    let at_the_end = broker.as_ref().map(|broker| broker.findings_at_the_end()).unwrap_or_default();
+    let at_the_end = broker.as_ref().map_or_default(|broker| broker.findings_at_the_end());
     let mut report = if has_failed { failures.into_report(&at_the_end) } else { report::Report::default() };
     let chaos = running.server.faults().chaos().filter(|_| has_failed);
     report.chaos = chaos.map(|chaos| ChaosReport::new(chaos, std::env::args_os().skip(1)));
@@ -143,7 +144,11 @@ async fn try_run(
     if let Some(mark) = temporary.as_ref().filter(|_| !has_failed) {
         mark.discard();
     }
-    running.stop(&mut signals).await;
+    if temporary.is_some() && has_failed {
+        running.stop_and_save().await;
+    } else {
+        running.stop(&mut signals).await;
+    }
     // The server has written there until now.
     drop(unwanted);
     if let Some((kept, data)) = kept.zip(kept_data) {

@@ -78,7 +78,7 @@ impl Running {
         let telling = settings.clone();
         // Without a terminal the log has these lines. The server keeps its listener, and must not keep the bar.
         let progress = terminal::has_bars().then(|| Arc::new(Progress::new()));
-        let bar = progress.as_ref().map(Arc::downgrade).unwrap_or_default();
+        let bar = progress.as_ref().map_or_default(Arc::downgrade);
         let has_told = AtomicBool::new(false);
         let server = Server::start_telling(settings.clone(), move |line| {
             // Replacing a file makes ext4 write it to the disk, which an empty pass is not worth.
@@ -146,7 +146,17 @@ impl Running {
         let _ = out.write_all(escape::lines(&text).as_bytes()).and_then(|()| out.flush());
     }
 
+    /// Stops the server; a signal cuts that short.
     pub(super) async fn stop(self, signals: &mut Signals) {
+        self.stop_unless(signals.next()).await;
+    }
+
+    /// Stops the server whatever signals arrive, for a temporary store that is kept: only its stop writes all its files.
+    pub(super) async fn stop_and_save(self) {
+        self.stop_unless(std::future::pending::<()>()).await;
+    }
+
+    async fn stop_unless(self, interrupted: impl Future) {
         drop(self.own_files);
         if let Some(file) = &self.ports_file {
             let _ = std::fs::remove_file(file);
@@ -154,7 +164,7 @@ impl Running {
         let broker = self.server.broker();
         tokio::select! {
             () = self.server.stop() => {}
-            _ = signals.next() => eprintln!("rmq-lite: stopped without waiting for requests in progress"),
+            _ = interrupted => eprintln!("rmq-lite: stopped without waiting for requests in progress"),
         }
         // The process is about to end, which releases tens of thousands of mappings faster than unmapping each.
         if os::CHANGES_MAPPED_FILES {
@@ -170,8 +180,10 @@ fn taken_by_server(cause: &StartError) -> Option<String> {
         return None;
     }
     let Listening { name, pid, since } = server_file::listening_on(*address)?;
-    let since =
-        jiff::Timestamp::try_from(since).ok()?.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T");
+    let since = jiff::Timestamp::try_from(since)
+        .ok()?
+        .to_zoned_datetime(jiff::tz::TimeZone::system())
+        .strftime("%F %T");
     let stop = if name == config::defaults::NAME {
         String::new()
     } else {
@@ -227,7 +239,7 @@ fn banner(server: &Server, settings: &Settings) -> String {
         let is_elsewhere = !host.eq_ignore_ascii_case("localhost")
             && !host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
         let port = settings.advertise.as_ref().and_then(|advertise| advertise.port);
-        let port = port.map(|port| format!(", port {port}")).unwrap_or_default();
+        let port = port.map_or_default(|port| format!(", port {port}"));
         let note = if is_elsewhere && settings.bind.is_loopback() {
             "clients connect there, but the broker listens only on loopback; see --bind"
         } else {
@@ -277,7 +289,7 @@ fn banner(server: &Server, settings: &Settings) -> String {
         lines.extend(grpc.map(|address| format!("  export ROCKETMQ_ENDPOINTS={address}")));
         lines.push(String::new());
     }
-    let advice = server.acl().map(|acl| security::advice(acl, endpoints.grpc.is_some())).unwrap_or_default();
+    let advice = server.acl().map_or_default(|acl| security::advice(acl, endpoints.grpc.is_some()));
     if !advice.is_empty() {
         lines.extend(endpoints.namesrv.is_none().then(String::new));
         lines.push(advice.join("\n") + "\n");

@@ -42,11 +42,13 @@ pub(crate) async fn run(
     let tree = ProcessTree::of(&child);
     loop {
         tokio::select! {
-            ended = child.wait() => return ended.context("cannot wait for the command"),
+            // Signals first: one that also ended the command must not count as a second request to stop.
+            biased;
             // A terminal sends Ctrl-C to the command as well; other requests to stop are passed on.
             signal = signals.next() => if let Some(tree) = tree.as_ref().filter(|_| signal != Signal::Interrupt) {
                 tree.terminate();
             },
+            ended = child.wait() => return ended.context("cannot wait for the command"),
         }
     }
 }

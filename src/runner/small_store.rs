@@ -4,7 +4,6 @@
 //! small log files would expire, and limit the size of a message, so the flag could change a test's result.
 //! `config/broker.properties` records the sizes, so that `start` and `store check` need no flags.
 
-use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -51,30 +50,34 @@ impl SmallStore {
         Ok(Some(Self { keys: settings.broker.clone(), roots }))
     }
 
+    /// Records the file sizes of the running stores, so that they open after `run` was killed. Blocks.
+    pub(crate) fn record_sizes(&self) -> anyhow::Result<()> {
+        self.record(self.keys.mapped_file_size_commit_log)
+    }
+
     /// Shrinks the stores once the server has stopped, and records their file sizes. Blocks.
     pub(crate) fn shrink(&self) -> anyhow::Result<()> {
         let cut = self.cut_logs();
-        let keys = &self.keys;
-        let log_bytes = cut
-            .as_ref()
-            .ok()
-            .copied()
-            .flatten()
-            .map_or(keys.mapped_file_size_commit_log, |bytes| bytes as i32);
-        let mut properties = "\n".to_owned();
-        for (key, value) in [
-            ("mappedFileSizeCommitLog", log_bytes),
-            ("mappedFileSizeConsumeQueue", keys.mapped_file_size_consume_queue),
-            ("maxHashSlotNum", keys.max_hash_slot_num),
-            ("maxIndexNum", keys.max_index_num),
-        ] {
-            writeln!(properties, "{key}={value}")?;
-        }
+        let cut_bytes = cut.as_ref().ok().copied().flatten();
+        self.record(cut_bytes.map_or(self.keys.mapped_file_size_commit_log, |bytes| bytes as i32))?;
         for root in &self.roots {
-            let finished = append_properties(root, &properties).and_then(|()| remove_timer_files(root));
-            finished.with_context(|| format!("cannot shrink the store in {}", root.display()))?;
+            remove_timer_files(root)
+                .with_context(|| format!("cannot shrink the store in {}", root.display()))?;
         }
         cut.map(drop).context("cannot shrink the kept commit log")
+    }
+
+    fn record(&self, log_bytes: i32) -> anyhow::Result<()> {
+        let sizes = [
+            ("mappedFileSizeCommitLog", log_bytes),
+            ("mappedFileSizeConsumeQueue", self.keys.mapped_file_size_consume_queue),
+            ("maxHashSlotNum", self.keys.max_hash_slot_num),
+            ("maxIndexNum", self.keys.max_index_num),
+        ];
+        self.roots.iter().try_for_each(|root| {
+            set_properties(root, &sizes)
+                .with_context(|| format!("cannot record the file sizes in {}", root.display()))
+        })
     }
 
     /// Cuts every broker's log to one length, and returns it. A log of several files stays as it is.
@@ -119,11 +122,22 @@ fn end_of_records(path: &Path) -> io::Result<u64> {
     Ok(end)
 }
 
-fn append_properties(root: &Path, properties: &str) -> io::Result<()> {
-    let directory = root.join("config");
-    fs::create_dir_all(&directory)?;
-    let mut file = OpenOptions::new().create(true).append(true).open(directory.join("broker.properties"))?;
-    file.write_all(properties.as_bytes())
+/// Sets keys in a store's `config/broker.properties`, and keeps those that administrators have changed.
+fn set_properties(root: &Path, values: &[(&str, i32)]) -> io::Result<()> {
+    let path = root.join("config/broker.properties");
+    fs::create_dir_all(root.join("config"))?;
+    let before = match fs::read(&path) {
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    let is_replaced =
+        |line: &[u8]| values.iter().any(|(key, _)| line.starts_with(format!("{key}=").as_bytes()));
+    let mut after = Vec::new();
+    for (key, value) in values {
+        writeln!(after, "{key}={value}")?;
+    }
+    after.extend(before.split_inclusive(|byte| *byte == b'\n').filter(|line| !is_replaced(line)).flatten());
+    fs::write(path, after)
 }
 
 /// Removes the files that a stop writes only for an Apache broker. rmq-lite reads its timers from the commit log.

@@ -397,6 +397,44 @@ fn a_kept_store_has_all_queues_and_groups() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn signals_do_not_interrupt_the_saving_of_a_kept_store() {
+    use rustix::process::{Pid, Signal, kill_process};
+
+    let home = home();
+    let mut run = Run::start(&home, "--keep-on-fail kept");
+    for number in 0..200 {
+        call(&run.web, "messages", &json!({"topic": format!("t{number}"), "body": "one"}));
+    }
+    writeln!(run.child.stdin.as_ref().unwrap(), "1").unwrap();
+    let began = std::time::Instant::now();
+    while run.child.try_wait().unwrap().is_none() {
+        assert!(began.elapsed() < LIMIT, "`run` does not end");
+        kill_process(Pid::from_child(&run.child), Signal::INT).unwrap();
+        std::thread::yield_now();
+    }
+    let stderr = String::from_utf8(run.child.wait_with_output().unwrap().stderr).unwrap();
+    assert!(!stderr.contains("stopped without waiting"), "{stderr}");
+    let topics = fs::read_to_string(evidence(&home).join("data/broker/config/topics.json")).unwrap();
+    assert!(topics.contains("\"t199\"") && !evidence(&home).join("data/broker/abort").exists());
+}
+
+#[cfg(unix)]
+#[test]
+fn the_store_of_a_killed_run_opens() {
+    let home = home();
+    let mut run = Run::start(&home, "--keep-on-fail kept");
+    send(&run.web, "one");
+    run.child.kill().unwrap();
+    run.child.wait().unwrap();
+
+    fs::rename(evidence(&home).join("data"), home.path("data")).unwrap();
+    let again = Run::start(&home, "--data-dir data");
+    call(&again.web, "expect", &json!({"topic": "orders", "count": 1, "settle": "1ms"}));
+    again.finish(0);
+}
+
 #[test]
 fn a_store_outside_the_evidence_keeps_its_file_sizes() {
     let home = home();
