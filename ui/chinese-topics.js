@@ -78,7 +78,7 @@ export const topics = {
   'Fault injection': '故障注入',
   'Filter': '过滤',
   'Finding': '诊断结果',
-  'First message stored at or after': '从此时间起存储的第一条消息',
+  'Skip messages stored before': '跳过此时间之前存储的消息',
   'Freeze clock': '冻结时钟',
   'Group': '消费者组',
   'Group {0}': '消费者组 {0}',

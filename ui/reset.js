@@ -65,7 +65,7 @@ export function ResetOffsets({group, proposed, onClose, onReset}) {
       ${radio('begin', say`Earliest`)} ${radio('end', say`Latest`)} ${radio('time', say`Timestamp`)} ${radio('offset', say`Offset`)}</fieldset>
     ${target === 'offset' && html`<label>${say`Offset of the next message to consume`}<input type="number" min="0" value=${offset}
       onInput=${(/** @type {InputEvent} */ event) => setOffset(typed(event))} /></label>`}
-    ${target === 'time' && html`<label>${say`First message stored at or after`}<input type="datetime-local" step="1" value=${time}
+    ${target === 'time' && html`<label>${say`Skip messages stored before`}<input type="datetime-local" step="1" value=${time}
       onInput=${(/** @type {InputEvent} */ event) => setTime(typed(event))} /></label>`}
     <p role="status" class="effects">${current?.queues && effects}</p>
     <${Problem} problem=${problem || (current?.problem ?? '')} />

@@ -322,7 +322,7 @@ impl Broker {
         self.events.offset_reset(now_ms, (group, topic, queue_id), from..offset, log_end);
     }
 
-    /// Returns the queue offset of the first message stored at a time or later; the end for a negative time.
+    /// Returns the queue offset after the last message stored before a time; the end for a negative time.
     pub(crate) fn offset_at(&self, topic: &str, queue_id: i32, timestamp_ms: i64) -> i64 {
         let offset = if timestamp_ms < 0 {
             self.store.max_offset_in_queue(topic, queue_id)

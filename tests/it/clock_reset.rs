@@ -101,3 +101,36 @@ async fn the_remote_console_leaves_out_later_times() {
     let (_, page) = http(&address, "GET", &format!("topics/T/messages?until={between}"), &Value::Null).await;
     assert_eq!(bodies(&page), "aefgh");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_remote_console_pages_through_the_messages_with_a_key() {
+    let rig = web::rig().await;
+    let between = send_out_of_order(&rig.server).await;
+    let (_process, address) = console(&rig).await;
+    let mut before = String::new();
+    for wanted in ["gh", "ef", "a"] {
+        let path = format!("topics/T/messages?key=k&max=2&until={between}{before}");
+        let (_, page) = http(&address, "GET", &path, &Value::Null).await;
+        assert_eq!((&*bodies(&page), page["older"].is_null()), (wanted, wanted == "a"));
+        before = format!("&before={}", page["older"].as_str().unwrap_or_default());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_has_the_order_of_the_log() {
+    let dir = directory();
+    let server = start(dir.path(), None, &[]).await;
+    post(&server, "clock", json!({"advance": "24h"})).await;
+    post(&server, "messages", json!({"topic": "T", "queue_id": 1, "body": "A"})).await;
+    post(&server, "clock", json!({"reset": true})).await;
+    for body in ["b", "c"] {
+        post(&server, "messages", json!({"topic": "T", "queue_id": 0, "body": body})).await;
+    }
+    for (flags, wanted) in [("", "Abc"), ("--last 1", "c"), ("--last 2", "bc")] {
+        let export = run(&server, &format!("export --topic T {flags}")).await;
+        let lines: Vec<Value> = export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let bodies: String = lines.iter().filter_map(|line| line["text"].as_str()).collect();
+        assert_eq!(bodies, wanted, "{flags}: {export}");
+    }
+    server.stop().await;
+}

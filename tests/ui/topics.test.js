@@ -185,7 +185,7 @@ test('a group shows what is pending; its offsets are reset and restored under tr
   await press(page, 'Reset offsets');
   await dialog.getByText('1,160 messages will be redelivered.').waitFor();
   await dialog.getByLabel('Timestamp').check();
-  await dialog.getByLabel('First message stored').fill('2100-01-01T00:00');
+  await dialog.getByLabel('Skip messages stored before').fill('2100-01-01T00:00');
   await dialog.getByText('40 messages will be skipped.').waitFor();
   await dialog.getByLabel('Offset', {exact: true}).check();
   await dialog.getByLabel('Offset of the next').fill('28');

@@ -25,6 +25,7 @@ use super::admin::{parse_position, warn};
 use super::table::counted;
 
 mod file;
+mod heads;
 mod lite_topics;
 mod messages;
 mod omitted;

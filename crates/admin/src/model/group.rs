@@ -148,7 +148,7 @@ pub struct ResetOffsetsRequest {
     pub topic: String,
     /// The lite topic inside `topic`, which has the one queue 0. Required for a lite group, and only for that.
     pub lite_topic: Option<String>,
-    /// `begin` (earliest), `end` (latest), or a timestamp such as 2027-01-01T00:00:00Z for the first message stored at or after it.
+    /// `begin` (earliest), `end` (latest), or a timestamp such as 2027-01-01T00:00:00Z for the position after the last message stored before it.
     pub to: Option<String>,
     /// Only this queue, on every broker; all queues by default.
     pub queue_id: Option<i32>,

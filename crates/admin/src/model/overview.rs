@@ -130,7 +130,7 @@ pub struct ServerState {
     /// Only from `rmq-lite console`: the NameServers of the cluster that it shows. Values that brokers do not report are null.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// True while the process rejects new connections because of its open file limit; absent otherwise.
+    /// True once the open file limit has rejected a connection, until an eighth of the allowed ones are free; absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejects_connections: bool,
 }

@@ -2,6 +2,8 @@
 //!
 //! A server reads its own store and its record of deliveries instead, so these operations are not part of the `Backend`.
 
+use std::sync::Arc;
+
 use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
@@ -290,22 +292,24 @@ impl RemoteBackend {
         topic: &str,
         key: &str,
     ) -> anyhow::Result<Vec<Bytes>> {
-        Ok(self.query_index_by_broker(snapshot, topic, key).await?.concat())
+        let brokers = self.query_index_by_broker(snapshot, topic, key).await?;
+        Ok(brokers.into_iter().flat_map(|(_, records)| records).collect())
     }
 
-    /// Returns the same records, with a list for each broker.
+    /// Returns the same records, with each broker's name and list.
     pub(super) async fn query_index_by_broker(
         &self,
         snapshot: &ClusterSnapshot,
         topic: &str,
         key: &str,
-    ) -> anyhow::Result<Vec<Vec<Bytes>>> {
+    ) -> anyhow::Result<Vec<(Arc<str>, Vec<Bytes>)>> {
         let mut records = Vec::new();
         // Not every release lists the topics in which messages wait.
         let may_have =
             |broker: &&BrokerSnapshot| broker.topics.contains_key(topic) || HIDDEN.contains(&topic);
         for broker in snapshot.brokers.iter().filter(may_have) {
-            records.push(index::query(&self.cluster, &broker.address, topic, key).await?);
+            records
+                .push((broker.name.clone(), index::query(&self.cluster, &broker.address, topic, key).await?));
         }
         Ok(records)
     }

@@ -57,14 +57,18 @@ impl RemoteBackend {
             Some(key) => Some(self.query_index_by_broker(&snapshot, topic, key).await?),
             None => None,
         };
-        let indexed = indexed.filter(|brokers| brokers.iter().map(Vec::len).sum::<usize>() < SAME_KEY_MAX);
+        let indexed = indexed
+            .filter(|brokers| brokers.iter().map(|(_, records)| records.len()).sum::<usize>() < SAME_KEY_MAX);
         let matching = |bytes: &Bytes| {
             filter.apply(bytes).filter(|message| until_ms.is_none_or(|until_ms| message.stored_ms < until_ms))
         };
         let (mut messages, older) = if let Some(brokers) = indexed {
-            let of_broker = |records: &Vec<Bytes>| records.iter().filter_map(matching).collect();
-            let found = merge_as_stored(brokers.iter().map(of_broker), |message| message);
-            (found.into_iter().rev().take(max).collect(), None)
+            let of_brokers = brokers.iter().map(|(broker, records)| {
+                records.iter().filter_map(matching).map(|message| (&**broker, message)).collect()
+            });
+            let mut found = merge_as_stored(of_brokers, |(_, message)| message);
+            let page = found.split_off(found.len().saturating_sub(max));
+            (page.into_iter().rev().map(|(_, message)| message).collect(), cursor_after(&found))
         } else {
             let open = async |queue: QueueState| -> anyhow::Result<BackwardReader> {
                 let queue = snapshot.locate(topic, &queue)?;
@@ -99,6 +103,17 @@ impl RemoteBackend {
             cursors: MessageCursors { cursor: String::new(), older, newer: None, unchecked: None },
         })
     }
+}
+
+/// Returns the cursor from which these messages, each with its broker's name, are still to be read; `None` without any.
+fn cursor_after(unread: &[(&str, Message)]) -> Option<String> {
+    let ends: BTreeMap<_, _> = unread
+        .iter()
+        .map(|(broker, message)| ((broker, message.queue_id), message.queue_offset + 1))
+        .collect();
+    let parts: Vec<_> =
+        ends.iter().map(|((broker, queue_id), end)| format!("{broker}:{queue_id}:{end}")).collect();
+    (!parts.is_empty()).then(|| parts.join(","))
 }
 
 /// Parses `broker:queue:offset`, separated by commas: where the unread part of each queue ends.

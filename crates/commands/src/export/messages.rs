@@ -1,10 +1,8 @@
-//! Chooses the part of each queue that is exported, and pulls these parts in the order of their store times.
+//! Chooses the part of each queue that is exported, and pulls these parts in the order in which they were stored.
 //!
 //! Memory grows with the number of queues and lite topics, not of messages: at most [`BUFFERED_BYTES_MAX`] of pulled messages wait for their
 //! turn, and a queue that gets no share of that is pulled again when its turn comes.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
 use std::ops::Range;
 
 use anyhow::{Context as _, bail};
@@ -15,6 +13,7 @@ use rmq_lite_protocol::name::TOOLS_CONSUMER_GROUP;
 use rmq_lite_protocol::wire::message::MessageRecord;
 use rmq_lite_terminal::screen::Progress;
 
+use super::heads::{Heads, Rank};
 use super::lite_topics::LiteTopics;
 use super::plan::{Plan, Source};
 
@@ -41,15 +40,8 @@ pub(super) struct QueueRange<'a> {
     pub(super) offsets: Range<i64>,
 }
 
-/// Orders messages by store time, and those of one millisecond as their broker's log does.
-type Age = (i64, i64);
-
-/// A message's age and queue offset.
-type Candidate = (Age, i64);
-
-fn age(record: &MessageRecord<'_>) -> Age {
-    (record.store_timestamp, record.physical_offset)
-}
+/// A message's rank and queue offset.
+type Candidate = (Rank, i64);
 
 /// Returns the range of each of the plan's sources. Messages that are stored later are not part of it.
 pub(super) async fn select<'a>(
@@ -116,7 +108,7 @@ async fn keep_last(
         queues.push((range.offsets.clone(), Vec::new()));
         range.offsets.start = range.offsets.end;
     }
-    let (mut newest, mut to_refill) = (BinaryHeap::new(), 0..ranges.len());
+    let (mut newest, mut to_refill) = (Heads::new(), 0..ranges.len());
     for _ in 0..count {
         for index in to_refill {
             let ((unread, messages), source) = (&mut queues[index], ranges[index].source);
@@ -128,12 +120,14 @@ async fn keep_last(
                     let pulled = pull(cluster, source, &mut window, BATCH).await?;
                     let records =
                         pulled.iter().map(|bytes| decoded(bytes)).filter(|record| source.wants(record));
-                    messages.extend(records.map(|record| (age(&record), record.queue_offset)));
+                    messages.extend(records.map(|record| (Rank::newest_first(&record), record.queue_offset)));
                 }
             }
-            newest.extend(messages.pop().map(|(age, offset)| (age, index, offset)));
+            if let Some((rank, offset)) = messages.pop() {
+                newest.push(&source.queue.broker_name, rank, (index, offset));
+            }
         }
-        let Some((_, index, offset)) = newest.pop() else { break };
+        let Some((index, offset)) = newest.pop() else { break };
         ranges[index].offsets.start = offset;
         to_refill = index..index + 1;
     }
@@ -151,8 +145,8 @@ struct Cursor<'a> {
 }
 
 impl Cursor<'_> {
-    /// Pulls until there is a record or the range ends; returns the next record's age. `buffered` is the sum of all `bytes`.
-    async fn fill(&mut self, cluster: &Cluster, buffered: &mut usize) -> anyhow::Result<Option<Age>> {
+    /// Pulls until there is a record or the range ends; returns the next record's rank. `buffered` is the sum of all `bytes`.
+    async fn fill(&mut self, cluster: &Cluster, buffered: &mut usize) -> anyhow::Result<Option<Rank>> {
         while self.records.is_empty() {
             *buffered -= std::mem::take(&mut self.bytes);
             if self.unread.is_empty() {
@@ -163,7 +157,7 @@ impl Cursor<'_> {
             self.bytes = self.records.iter().map(Bytes::len).sum();
             *buffered += self.bytes;
         }
-        Ok(self.records.last().map(|bytes| age(&decoded(bytes))))
+        Ok(self.records.last().map(|bytes| Rank::oldest_first(&decoded(bytes))))
     }
 
     /// Frees the records, which will be pulled again.
@@ -188,20 +182,20 @@ pub(super) async fn merge(
             format!("{done} of {total} messages")
         });
     };
-    let (mut cursors, mut oldest, mut buffered, mut done) = (Vec::new(), BinaryHeap::new(), 0, 0);
+    let (mut cursors, mut oldest, mut buffered, mut done) = (Vec::new(), Heads::new(), 0, 0);
     for range in ranges {
         let mut cursor =
             Cursor { source: range.source, unread: range.offsets.clone(), records: Vec::new(), bytes: 0 };
-        let Some(age) = cursor.fill(cluster, &mut buffered).await? else { continue };
+        let Some(rank) = cursor.fill(cluster, &mut buffered).await? else { continue };
         if buffered > BUFFERED_BYTES_MAX {
             cursor.give_back(&mut buffered);
         }
-        oldest.push(Reverse((age, cursors.len())));
+        oldest.push(&range.source.queue.broker_name, rank, cursors.len());
         cursors.push(cursor);
         show(done);
     }
     let mut lite_topics = LiteTopics::default();
-    while let Some(Reverse((_, index))) = oldest.pop() {
+    while let Some(index) = oldest.pop() {
         let cursor = &mut cursors[index];
         cursor.fill(cluster, &mut buffered).await?;
         if let Some(bytes) = cursor.records.pop() {
@@ -212,9 +206,9 @@ pub(super) async fn merge(
             done += 1;
             show(done);
         }
-        let Some(age) = cursor.fill(cluster, &mut buffered).await? else { continue };
-        oldest.push(Reverse((age, index)));
-        if buffered > BUFFERED_BYTES_MAX && oldest.peek().is_some_and(|Reverse((_, next))| *next != index) {
+        let Some(rank) = cursor.fill(cluster, &mut buffered).await? else { continue };
+        oldest.push(&cursor.source.queue.broker_name, rank, index);
+        if buffered > BUFFERED_BYTES_MAX && oldest.peek().is_some_and(|next| next != index) {
             cursor.give_back(&mut buffered);
         }
     }
