@@ -1,5 +1,5 @@
 # A static binary in an empty image. Build: docker build -t rmq-lite .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 # Under this one name the C compiler for musl is there on every architecture.
 ENV TARGET_CC=musl-gcc
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools python3 && rm -rf /var/lib/apt/lists/* \

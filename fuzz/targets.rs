@@ -32,7 +32,6 @@ use rmq_lite_acl::{Actions, Kind};
 use rmq_lite_protocol::signature::{Credentials, GrpcAuthorization, Key, SIGNATURE, Secret};
 use rmq_lite_tls::certificate;
 use serde_json::Value;
-use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 
@@ -117,7 +116,7 @@ fn answer(command: &Command) {
     }
     let _ = SendMessageRequestHeader::decode(&command.fields);
     let _ = PullMessageRequestHeader::decode(&command.fields);
-    let value = command.fields.iter().next().map(|(_, value)| value.to_owned()).unwrap_or_default();
+    let value = command.fields.iter().next().map_or_default(|(_, value)| value.to_owned());
     let remark = command.remark.as_deref().unwrap_or_default().to_owned();
     let reply = Reply::with_code(command.code)
         .remark(remark.clone())
@@ -399,7 +398,7 @@ pub fn certificate(data: &[u8]) {
     let start = UnixTime::since_unix_epoch(fields.not_before.unix_duration());
     assert_eq!(fields.check_validity(start).is_ok(), fields.not_before <= fields.not_after);
     assert!(fields.is_for_servers() || data.windows(3).any(|part| part == [0x55, 0x1d, 0x25]));
-    let algorithms = ring::default_provider().signature_verification_algorithms.all;
+    let algorithms = rmq_lite_tls::provider().signature_verification_algorithms.all;
     let _ = (fields.has_key(data), fields.is_issued_by(&fields, algorithms));
     assert!(!fields.has_signed(data, &[], algorithms));
     if let Ok(parsed) = ParsedCertificate::try_from(&CertificateDer::from(data)) {

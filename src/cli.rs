@@ -356,7 +356,7 @@ fn run_added(words: &[OsString]) -> Option<ExitCode> {
 /// Returns the matches of this process's subcommand, for arguments that its exported struct has no field for.
 fn subcommand_matches() -> clap::ArgMatches {
     let mut matches = parser::process_matches().unwrap_or_else(|error| error.exit());
-    matches.remove_subcommand().map(|(_, matches)| matches).unwrap_or_default()
+    matches.remove_subcommand().map_or_default(|(_, matches)| matches)
 }
 
 fn type_flags() -> commands::TypeFlags {

@@ -13,7 +13,7 @@ concurrency:
   cancel-in-progress: true
 
 env:
-  RUSTUP_TOOLCHAIN: 1.95.0
+  RUSTUP_TOOLCHAIN: 1.100.1
   CARGO_PROFILE_DEV_DEBUG: 0
 
 jobs:
@@ -25,7 +25,7 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - run: make test
 
@@ -50,7 +50,7 @@ jobs:
     runs-on: windows-2025
     timeout-minutes: 60
     env:
-      RUSTUP_TOOLCHAIN: 1.95.0-x86_64-pc-windows-${{ matrix.abi }}
+      RUSTUP_TOOLCHAIN: 1.100.1-x86_64-pc-windows-${{ matrix.abi }}
     steps:
       # Tests compare files byte for byte.
       - run: git config --global core.autocrlf false

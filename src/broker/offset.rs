@@ -218,12 +218,7 @@ impl ConsumerOffsets {
     /// Returns every committed offset of a group in a topic.
     pub fn committed(&self, group: &str, topic: &str) -> BTreeMap<i32, i64> {
         if is_lite(topic) {
-            return self
-                .lite
-                .lock()
-                .get(group, topic)
-                .map(|offset| BTreeMap::from([(0, offset)]))
-                .unwrap_or_default();
+            return self.lite.lock().get(group, topic).map_or_default(|offset| BTreeMap::from([(0, offset)]));
         }
         self.look(group, topic, |progress| Some(progress.committed.clone())).unwrap_or_default()
     }

@@ -126,7 +126,7 @@ impl Broker {
     /// Returns the topics of which a consumer of this broker or its slave may know a queue offset.
     pub(super) fn topics_in_use(&self) -> HashSet<String> {
         let slave = self.siblings().slave.lock().upgrade().filter(|_| !self.is_slave());
-        let mut topics = slave.map(|slave| slave.topics_in_use()).unwrap_or_default();
+        let mut topics = slave.map_or_default(|slave| slave.topics_in_use());
         topics.extend(self.consumers.names().iter().flat_map(|group| self.topics_known_to(group)));
         topics.extend(self.siblings().returning.topics(self.clock.liveness_ms()));
         topics

@@ -698,7 +698,7 @@ impl Stats {
 /// Returns the next local midnight after `now_ms`; 24 hours later if the calendar fails.
 fn next_midnight_ms(now_ms: i64) -> i64 {
     let next = || {
-        let today = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(TimeZone::system());
+        let today = Timestamp::from_millisecond(now_ms).ok()?.to_zoned_datetime(TimeZone::system());
         let tomorrow = today.start_of_day().ok()?.checked_add(1.day()).ok()?;
         Some(tomorrow.timestamp().as_millisecond())
     };

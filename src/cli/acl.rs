@@ -49,7 +49,7 @@ pub(super) fn run(matches: &ArgMatches, target: &Target) -> ExitCode {
 /// Exit code 1 means "denied" here, or belongs to the recorded command.
 fn with_errors_as_2(target: &Target, body: Pending<'_, ExitCode>) -> ExitCode {
     let code = Cell::new(ExitCode::from(2));
-    against(target, async {
+    let _ = against(target, async {
         code.set(body.await?);
         Ok(ExitCode::SUCCESS)
     });

@@ -42,7 +42,7 @@ pub(super) async fn clock(args: ClockArgs, target: &Target) -> anyhow::Result<Ex
         return Ok(ExitCode::SUCCESS);
     }
     let ClockState { now_ms, skew_ms, .. } = clock;
-    let now = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned(jiff::tz::TimeZone::system());
+    let now = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned_datetime(jiff::tz::TimeZone::system());
     let moved = jiff::SignedDuration::from_millis(skew_ms);
     println!(
         "{}{}",

@@ -89,7 +89,7 @@ fn with_added_flags(noun: Command) -> Command {
 /// Ends the help of a command, and of each of its subcommands, with the examples that are about it.
 fn with_examples(noun: Command) -> Command {
     let noun = examples::added(noun);
-    let examples = noun.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let examples = noun.get_after_help().map_or_default(ToString::to_string);
     let name = noun.get_name().to_owned();
     noun.mut_subcommands(|verb| {
         let start = format!("  rmq-lite {name} {} ", verb.get_name());

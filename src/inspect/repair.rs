@@ -66,7 +66,7 @@ pub(crate) fn repair(
         );
     }
     let mut name = options.root.as_os_str().to_owned();
-    let stamp = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned(jiff::tz::TimeZone::system());
+    let stamp = jiff::Timestamp::from_millisecond(now_ms)?.to_zoned_datetime(jiff::tz::TimeZone::system());
     name.push(format!(".repair-{}", stamp.strftime("%Y%m%d-%H%M%S")));
     let backup = PathBuf::from(name);
     fs::create_dir(&backup)

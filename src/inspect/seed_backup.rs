@@ -46,7 +46,7 @@ fn export(snapshot: &Snapshot, delay_level_ms: &[u64], root: &Path) -> anyhow::R
     let mut file = tempfile::Builder::new().prefix(PARTIAL_FILE).rand_bytes(0).tempfile_in(root)?;
     Printer::new(true).write_all(snapshot, delay_level_ms, &mut file)?;
     file.as_file().sync_all()?;
-    let time = jiff::Zoned::now().strftime("%Y%m%d-%H%M%S%.3f").to_string();
+    let time = jiff::ZonedDateTime::now().strftime("%Y%m%d-%H%M%S%.3f").to_string();
     let path = root.join(format!("{BACKUP_PREFIX}{time}.jsonl"));
     file.persist_noclobber(&path).map_err(io::Error::from)?;
     Disk.sync_dir(root)?;

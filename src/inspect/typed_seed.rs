@@ -328,7 +328,7 @@ impl Reader<'_> {
         let Ok(serde_json::Value::Object(known)) = serde_json::to_value(config) else { return };
         for field in fields.iter().filter(|field| !known.contains_key(&field.name)) {
             let near = nearest(&field.name, known.keys().map(String::as_str));
-            let fix = near.map(|near| format!("; did you mean `{near}`?")).unwrap_or_default();
+            let fix = near.map_or_default(|near| format!("; did you mean `{near}`?"));
             self.warn(
                 field.line,
                 format_args!("unknown field `{}` in `config` is ignored{fix}", shown(&field.name)),

@@ -215,7 +215,7 @@ pub(super) fn get_broker_member_group(
     call: Call<GetBrokerMemberGroupRequestHeader>,
 ) -> Answer {
     let broker_addrs = namesrv.read(|table| {
-        table.broker(&call.header.broker_name).map(|broker| broker.broker_addrs.clone()).unwrap_or_default()
+        table.broker(&call.header.broker_name).map_or_default(|broker| broker.broker_addrs.clone())
     });
     let group = BrokerMemberGroup {
         broker_addrs,

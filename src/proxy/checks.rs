@@ -82,7 +82,7 @@ pub(super) fn is_users(property: &str) -> bool {
 
 /// Returns the topic that is named; refuses an illegal one, and one of the system.
 pub(super) fn topic<'a>(broker: &Broker, topic: Option<&'a v2::Resource>) -> Result<&'a str, Failure> {
-    let topic = topic.map(|topic| &*topic.name).unwrap_or_default();
+    let topic = topic.map_or_default(|topic| &*topic.name);
     let illegal = |message: String| Err(Failure::new(Code::IllegalTopic, message));
     if topic.trim().is_empty() {
         return illegal("The specified topic is blank".to_owned());
@@ -104,7 +104,7 @@ pub(super) fn topic<'a>(broker: &Broker, topic: Option<&'a v2::Resource>) -> Res
 
 /// Returns the consumer group that is named; refuses an illegal one, and one of the system.
 pub(super) fn group<'a>(broker: &Broker, group: Option<&'a v2::Resource>) -> Result<&'a str, Failure> {
-    let group = group.map(|group| &*group.name).unwrap_or_default();
+    let group = group.map_or_default(|group| &*group.name);
     let illegal = |message: String| Err(Failure::new(Code::IllegalConsumerGroup, message));
     if group.trim().is_empty() {
         return illegal("the specified group is blank".to_owned());

@@ -289,8 +289,7 @@ pub(super) fn join(
 
 /// Makes a client a member of its groups: a producer of one group for each topic that it names, as on Apache.
 fn register(broker: &Arc<Broker>, client: &Client, settings: &v2::Settings) -> Result<(), Failure> {
-    let name =
-        |resource: &Option<v2::Resource>| resource.as_ref().map(|it| it.name.clone()).unwrap_or_default();
+    let name = |resource: &Option<v2::Resource>| resource.as_ref().map_or_default(|it| it.name.clone());
     let mut data = HeartbeatData { client_id: client.id.clone(), ..HeartbeatData::default() };
     match &settings.pub_sub {
         Some(v2::settings::PubSub::Publishing(publishing)) => {
@@ -504,7 +503,7 @@ fn answer_running_info(client: &Client, opaque: i32, jstack: String) {
             .map(|entry| {
                 let (expression_type, sub_string) = checks::expression(entry.expression.as_ref());
                 SubscriptionData {
-                    topic: entry.topic.as_ref().map(|topic| topic.name.clone()).unwrap_or_default(),
+                    topic: entry.topic.as_ref().map_or_default(|topic| topic.name.clone()),
                     expression_type: expression_type.to_owned(),
                     sub_string: sub_string.to_owned(),
                     ..SubscriptionData::default()

@@ -29,7 +29,7 @@ impl Wake for Signal {
 
     fn wake_by_ref(self: &Arc<Self>) {
         let note = |state| (state != IDLE).then_some(WOKEN);
-        if self.state.fetch_update(Ordering::AcqRel, Ordering::Acquire, note).is_err() {
+        if self.state.try_update(Ordering::AcqRel, Ordering::Acquire, note).is_err() {
             self.task.wake();
         }
     }

@@ -220,7 +220,7 @@ fn answered(broker: &Broker, limits: &EndpointLimits, mut settings: v2::Settings
             });
         }
         Some(PubSub::Subscription(subscription)) => {
-            let name = subscription.group.as_ref().map(|group| group.name.clone()).unwrap_or_default();
+            let name = subscription.group.as_ref().map_or_default(|group| group.name.clone());
             let topics =
                 subscription.subscriptions.iter().filter_map(|entry| Some(&*entry.topic.as_ref()?.name));
             subscription.fifo = Some(if is_lite {

@@ -117,7 +117,7 @@ impl<'a> Control<'a> {
 
 fn random_token() -> anyhow::Result<String> {
     let mut bytes = [0; 16];
-    let filled = rustls::crypto::ring::default_provider().secure_random.fill(&mut bytes);
+    let filled = rmq_lite_tls::provider().secure_random.fill(&mut bytes);
     filled.map_err(|_| anyhow!("cannot get random numbers from the operating system"))?;
     Ok(bytes.iter().fold(String::new(), |mut token, byte| {
         let _ = write!(token, "{byte:02x}");

@@ -33,7 +33,7 @@ impl<'a> Failures<'a> {
 
     /// Records a failed test, and writes its evidence. Errors are printed: they must not hide the test's own failure.
     pub(crate) async fn record(&self, test: &str, broker: Arc<Broker>) {
-        let injected = broker.faults().chaos().map(|chaos| chaos.since_reset()).unwrap_or_default();
+        let injected = broker.faults().chaos().map_or_default(|chaos| chaos.since_reset());
         let Some((index, directory)) = self.add(test, injected) else { return };
         let examined = spawn_blocking(move || {
             let findings = broker.findings_at_the_end();

@@ -42,7 +42,7 @@ fn write_suite(
         }
         write_case(xml, &command, (!status.success()).then_some((&message, &details.join("\n"))))?;
         for (test, finding) in report.findings() {
-            let test = test.map(|test| format!("{test}: ")).unwrap_or_default();
+            let test = test.map_or_default(|test| format!("{test}: "));
             let name = format!("{test}{}, {}", finding.id, finding.subject);
             write_case(
                 xml,

@@ -35,7 +35,7 @@ pub(crate) fn start_variables(settings: &Settings) -> Vec<(String, String)> {
     let Ok(acl) = settings.acl() else { return Vec::new() };
     let users = acl.flag_users.iter().map(|it| format!("{}:pass:{}", it.access_key, it.secret_key.expose()));
     let file = acl.file.as_ref().and_then(|path| std::path::absolute(path).ok());
-    let file = file.map(|path| path.to_string_lossy().into_owned()).unwrap_or_default();
+    let file = file.map_or_default(|path| path.to_string_lossy().into_owned());
     let variables = [(USERS_VARIABLE, users.collect::<Vec<_>>().join("\n")), (FILE_VARIABLE, file)];
     variables
         .into_iter()

@@ -441,7 +441,7 @@ impl web::Brokers for BrokerSlots {
 
     fn routes(&self) -> Vec<Arc<Routes<Broker>>> {
         let running = self.of(Which::Master).and_then(|slot| slot.running());
-        running.map(|running| running.routes.to_vec()).unwrap_or_default()
+        running.map_or_default(|running| running.routes.to_vec())
     }
 
     fn stop(&self, which: Which) -> BoxFuture<'_, ()> {

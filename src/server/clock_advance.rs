@@ -101,7 +101,7 @@ impl ServerClock {
         let clients_limit = if waits_for_clients { ANSWERS_LIMIT } else { Duration::ZERO };
         let _turn = self.turn.lock().await;
         self.saved.prepare_advance(span).await.map_err(CodedText::of_error)?;
-        let done = || broker.as_deref().map(Broker::done_when_due).unwrap_or_default();
+        let done = || broker.as_deref().map_or_default(Broker::done_when_due);
         let (before, began_ns) = (done(), self.clock.elapsed_ns());
         let mut answers = broker.clone().map(Answers::of);
         // Just after a start the broker does not know yet when its timers are due.
@@ -147,7 +147,7 @@ impl ServerClock {
             )));
         }
         let after = done();
-        let (unanswered, unanswered_checks) = broker.as_deref().map(Broker::unanswered).unwrap_or_default();
+        let (unanswered, unanswered_checks) = broker.as_deref().map_or_default(Broker::unanswered);
         Ok(ClockAdvanceReport {
             stops,
             deliveries: after.0 - before.0,

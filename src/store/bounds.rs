@@ -71,7 +71,7 @@ impl MessageStore {
             tracing::error!(%error, topic, queue_id, "cannot read a consume queue");
             None
         });
-        queue.as_deref().map(QueueBounds::of).unwrap_or_default()
+        queue.as_deref().map_or_default(QueueBounds::of)
     }
 
     /// Returns the bounds of a topic's first `count` queues, with one look-up for all of them.

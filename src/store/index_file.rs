@@ -579,7 +579,7 @@ fn read_i64(map: &[u8], at: usize) -> i64 {
 /// Returns local time as `yyyyMMddHHmmssSSS` in one number.
 fn local_name(now_ms: i64) -> u64 {
     let Ok(stamp) = jiff::Timestamp::from_millisecond(now_ms.max(0)) else { return 0 };
-    let local = stamp.to_zoned(jiff::tz::TimeZone::system());
+    let local = stamp.to_zoned_datetime(jiff::tz::TimeZone::system());
     let parts = [
         (10_000, i64::from(local.year())),
         (100, i64::from(local.month())),

@@ -246,7 +246,7 @@ impl MessageStore {
 
     /// Takes the deletions that were asked for.
     pub fn take_deletions(&self) -> Vec<Deletion> {
-        self.quorum().term().as_mut().map(|term| std::mem::take(&mut term.asked)).unwrap_or_default()
+        self.quorum().term().as_mut().map_or_default(|term| std::mem::take(&mut term.asked))
     }
 
     /// Carries out a committed deletion; a second time it changes nothing. One that keeps the queues must follow the dispatch

@@ -217,7 +217,7 @@ fn modified_ms(path: &std::path::Path) -> i64 {
 /// Says whether the local hour of `now_ms` is one of `hours`, numbers separated by `;`.
 fn is_hour(hours: &str, now_ms: i64) -> bool {
     let Ok(stamp) = jiff::Timestamp::from_millisecond(now_ms) else { return false };
-    let hour = stamp.to_zoned(jiff::tz::TimeZone::system()).hour();
+    let hour = stamp.to_zoned_datetime(jiff::tz::TimeZone::system()).hour();
     hours.split(';').any(|text| text.trim().parse() == Ok(hour))
 }
 
@@ -228,7 +228,8 @@ mod tests {
     /// The hours of `deleteWhen` may be written as Apache's users write them.
     #[test]
     fn hours_are_read_as_numbers() {
-        let noon = jiff::civil::date(2026, 3, 4).at(12, 30, 0, 0).to_zoned(jiff::tz::TimeZone::system());
+        let noon =
+            jiff::civil::date(2026, 3, 4).at(12, 30, 0, 0).to_zoned_datetime(jiff::tz::TimeZone::system());
         let noon_ms = noon.expect("a time that exists").timestamp().as_millisecond();
         assert!(is_hour("12", noon_ms) && is_hour("04; 12", noon_ms) && is_hour("00;012", noon_ms));
         assert!(!is_hour("04", noon_ms) && !is_hour("", noon_ms) && !is_hour("noon", noon_ms));

@@ -117,14 +117,14 @@ impl TimerCheckpoint {
             version.counter,
         ];
         let mut bytes = [0; CHECKPOINT_BYTES];
-        for (place, number) in bytes.chunks_exact_mut(8).zip(numbers) {
+        for (place, number) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
             place.copy_from_slice(&number.to_be_bytes());
         }
         bytes
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut numbers = bytes.get(..CHECKPOINT_BYTES)?.chunks_exact(8).filter_map(number);
+        let mut numbers = numbers(bytes.get(..CHECKPOINT_BYTES)?);
         Some(Self {
             last_read_time_ms: numbers.next()?,
             last_timer_log_flush_pos: numbers.next()?,
@@ -148,7 +148,7 @@ impl TimerCheckpoint {
         let Some(checkpoint) = Self::decode(&bytes) else { return Ok(None) };
         let ours = bytes.get(64..72) == Some(MARK.as_slice()) && bytes.get(72..128) == bytes.get(..56);
         let progress = || {
-            let mut numbers = bytes.get(128..160)?.chunks_exact(8).filter_map(number);
+            let mut numbers = numbers(bytes.get(128..160)?);
             Some(TimerProgress {
                 next_unread: numbers.next()?,
                 first_waiting: numbers.next()?,
@@ -167,11 +167,15 @@ impl TimerCheckpoint {
         bytes[72..128].copy_from_slice(&public);
         let (due_ms, offset) = progress.delivered;
         let numbers = [progress.next_unread, progress.first_waiting, due_ms, offset];
-        for (place, number) in bytes[128..160].chunks_exact_mut(8).zip(numbers) {
+        for (place, number) in bytes[128..160].as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
             place.copy_from_slice(&number.to_be_bytes());
         }
         replace(disk, path, &bytes, None)
     }
+}
+
+fn numbers(bytes: &[u8]) -> impl Iterator<Item = i64> {
+    bytes.as_chunks().0.iter().copied().map(i64::from_be_bytes)
 }
 
 fn number(bytes: &[u8]) -> Option<i64> {
@@ -259,7 +263,7 @@ impl TimerFiles {
                 bytes => bytes?,
             };
             let units = bytes.get(..(end - at).min(self.log_file_bytes) as usize);
-            for unit in units.unwrap_or_default().chunks_exact(UNIT_BYTES as usize) {
+            for unit in units.unwrap_or_default().as_chunks::<{ UNIT_BYTES as usize }>().0 {
                 let int = |at: usize| unit[at..].first_chunk().map_or(0, |bytes| i32::from_be_bytes(*bytes));
                 if i64::from(int(0)) != UNIT_BYTES {
                     break; // the blank end

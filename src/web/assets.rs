@@ -26,6 +26,10 @@ fn content(path: &str) -> Option<Cow<'static, [u8]>> {
     Some(UI.get_file(path)?.contents().into())
 }
 
+// Keeps Cargo from calling the dependency unused.
+#[cfg(ui_from_disk)]
+use include_dir as _;
+
 #[cfg(ui_from_disk)]
 fn content(path: &str) -> Option<Cow<'static, [u8]>> {
     use std::path::{Component, Path};

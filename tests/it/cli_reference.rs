@@ -155,7 +155,7 @@ fn flag_row(arg: &Arg) -> String {
         .into_iter()
         .chain(longs.map(|long| format!("--{long}")));
     let mut usage = names.collect::<Vec<_>>().join(", ");
-    let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    let mut help = arg.get_help().map_or_default(ToString::to_string);
     if arg.get_action().takes_values() {
         let value = arg
             .get_value_names()
@@ -179,7 +179,7 @@ fn flag_table<'a>(args: impl Iterator<Item = &'a Arg>) -> String {
 }
 
 fn about(command: &Command) -> String {
-    cell(command.get_about().map(ToString::to_string).unwrap_or_default().trim_end_matches('.'))
+    cell(command.get_about().map_or_default(ToString::to_string).trim_end_matches('.'))
 }
 
 /// Writes the section of a command, and those of its subcommands.
@@ -197,7 +197,7 @@ fn section(page: &mut String, command: &Command, path: &str, start: &Command) {
     let own =
         command.get_arguments().filter(|arg| arg.get_help_heading() != Some(SELECTION) && !is_of_start(arg));
     write!(page, "\n{}", flag_table(own.filter(|arg| !arg.is_hide_set()))).unwrap();
-    let help = format!("\n{}", command.get_after_help().map(ToString::to_string).unwrap_or_default());
+    let help = format!("\n{}", command.get_after_help().map_or_default(ToString::to_string));
     if let Some((notes, examples)) = help.rsplit_once("\nExample").filter(|_| !path.contains(' ')) {
         if !notes.trim().is_empty() {
             writeln!(page, "\n{}", cell(notes.trim())).unwrap();

@@ -45,7 +45,7 @@ const ENDLESS: [(&str, &str); 9] = [
 
 /// Returns the examples of a command and, unless it is to be `alone`, of all below it.
 fn examples(command: &clap::Command, alone: bool) -> Vec<String> {
-    let help = format!("\n{}", command.get_after_help().map(ToString::to_string).unwrap_or_default());
+    let help = format!("\n{}", command.get_after_help().map_or_default(ToString::to_string));
     let (_, own) = help.rsplit_once("\nExample").unwrap_or_else(|| panic!("{command} has no example"));
     let mut all: Vec<_> =
         own.lines().skip(1).map(|line| line.trim().split("  ").next().unwrap().to_owned()).collect();

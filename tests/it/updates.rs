@@ -25,7 +25,7 @@ async fn start(choices: Choices) -> Rig {
 async fn update_broker(rig: &Rig, text: &str) -> String {
     let answer = rig.ask(ask(request::UPDATE_BROKER_CONFIG, &[]).with_body(text.to_owned())).await;
     assert_eq!(answer.code, response::SUCCESS, "{:?}", answer.remark);
-    answer.remark.map(|remark| remark.to_string()).unwrap_or_default()
+    answer.remark.map_or_default(|remark| remark.to_string())
 }
 
 async fn update_namesrv(rig: &Rig, text: &str) -> i32 {

@@ -145,7 +145,7 @@ impl Acl {
                 Err(rejection) => {
                     let (name, problem) = (shown(&user.name), rejection.response().1);
                     warnings.push(format!("cannot copy the policies of user \"{name}\": {problem}"));
-                    user.policies = current.get(&user.name).map(|it| it.policies.clone()).unwrap_or_default();
+                    user.policies = current.get(&user.name).map_or_default(|it| it.policies.clone());
                 }
             }
         }

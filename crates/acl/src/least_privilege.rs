@@ -174,7 +174,7 @@ fn fewest(needs: &[Actions]) -> Actions {
     };
     let enough =
         (0..1_u8 << BY_HARM.len()).filter(|bits| needs.iter().all(|need| need.meets(actions(*bits))));
-    enough.min_by_key(|bits| (bits.count_ones(), *bits)).map(actions).unwrap_or_default()
+    enough.min_by_key(|bits| (bits.count_ones(), *bits)).map_or_default(actions)
 }
 
 #[cfg(test)]

@@ -179,7 +179,7 @@ impl Rules {
             let former = self.members.get(&user.name);
             let member = former.filter(is_same).cloned().unwrap_or_else(|| {
                 let kept = former.filter(|former| user.enabled && former.user.password == user.password);
-                let credentials_id = kept.map(|former| former.credentials_id.clone()).unwrap_or_default();
+                let credentials_id = kept.map_or_default(|former| former.credentials_id.clone());
                 Arc::new(Member { credentials_id, ..Member::new(user, origin, account) })
             });
             members.insert(member.user.name.clone(), member);

@@ -405,11 +405,7 @@ impl TopicRequest {
             perm: current.map_or(0, |current| current.perm & !(perm::READ | perm::WRITE))
                 | permission(self.readable, perm::READ)
                 | permission(self.writable, perm::WRITE),
-            topic_filter_type: current
-                .map(|current| current.topic_filter_type)
-                .unwrap_or_default()
-                .name()
-                .into(),
+            topic_filter_type: current.map_or_default(|current| current.topic_filter_type).name().into(),
             topic_sys_flag: current.map(|current| current.topic_sys_flag),
             order: current.is_some_and(|current| current.order),
             attributes: (!attributes.is_empty()).then(|| attributes.join(",").into()),

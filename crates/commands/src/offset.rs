@@ -123,7 +123,7 @@ async fn show(session: &Session, group: &str, topic: Option<&str>) -> anyhow::Re
     session.remote.limit_to(Subject::Group(group.to_owned()));
     let GroupDetail { group: summary, mut queues, .. } = session.admin.group(group).await?;
     queues.retain(|queue| topic.is_none_or(|topic| topic == queue.topic));
-    let of_topic = topic.map(|topic| format!(" for topic \"{topic}\"")).unwrap_or_default();
+    let of_topic = topic.map_or_default(|topic| format!(" for topic \"{topic}\""));
     let if_empty = match summary.lite {
         Some(lite) => format!(
             "lite group \"{group}\" has an offset in each lite topic; run `rmq-lite topic lite {}` to see them",

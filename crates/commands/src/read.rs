@@ -154,7 +154,8 @@ impl Selection {
 }
 
 fn line(stored_in: &str, message: &Message, has_colour: bool) -> anyhow::Result<String> {
-    let at = jiff::Timestamp::from_millisecond(message.stored_ms)?.to_zoned(jiff::tz::TimeZone::system());
+    let at =
+        jiff::Timestamp::from_millisecond(message.stored_ms)?.to_zoned_datetime(jiff::tz::TimeZone::system());
     let plain = |text: &str| one_line(text, usize::MAX);
     let tag = message.tag.as_ref().map_or(String::new(), |tag| format!("[{}] ", plain(tag)));
     let keys = plain(&message.keys.join(" "));

@@ -23,7 +23,7 @@ impl Cell {
     /// Shows milliseconds since 1970 in the local time zone.
     pub(super) fn time(at_ms: impl Into<Option<i64>>) -> Self {
         let at = at_ms.into().map(|at_ms| jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default());
-        at.map(|at| at.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T%.3f").to_string())
+        at.map(|at| at.to_zoned_datetime(jiff::tz::TimeZone::system()).strftime("%F %T%.3f").to_string())
             .as_ref()
             .into()
     }
@@ -106,7 +106,7 @@ pub fn table<R>(rows: &[R], columns: &[Column<R>], if_empty: &str) -> String {
 fn align(mut columns: Vec<(&str, Vec<Cell>)>) -> String {
     columns.retain(|(_, cells)| cells.iter().any(|cell| !matches!(cell, Cell::Missing)));
     let mut table = Table::new();
-    table.load_preset(NOTHING).set_header(columns.iter().map(|(heading, _)| *heading));
+    table.load_style(NOTHING).set_header(columns.iter().map(|(heading, _)| *heading));
     for row in 0..columns.first().map_or(0, |(_, cells)| cells.len()) {
         table.add_row(columns.iter().map(|(_, cells)| cells[row].text()));
     }

@@ -40,7 +40,7 @@ use stage::{Interrupted, Stage};
 
 /// Returns what a value is called on the command line.
 fn name_of(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    value.to_possible_value().map_or_default(|value| value.get_name().to_owned())
 }
 
 /// Prints the list of lessons.

@@ -188,7 +188,7 @@ fn print_load(broker: &BrokerData, id: i64, figures: &Figures) -> anyhow::Result
 
 async fn status(tool: &Tool) -> anyhow::Result<()> {
     for address in tool.masters_and_slaves().await? {
-        let whose = tool.given_text('c').map(|_| format!("{address:<24} ")).unwrap_or_default();
+        let whose = tool.given_text('c').map_or_default(|_| format!("{address:<24} "));
         for (key, value) in Figures::of(tool, &address).await?.0.table {
             print_line(format_args!("{whose}{key:<32}: {value}"))?;
         }

@@ -110,7 +110,7 @@ fn time_ms(text: &str) -> Result<i64, &'static str> {
     let local = || {
         let (seconds, ms) = text.rsplit_once(':')?;
         let at = jiff::civil::DateTime::strptime("%F#%T", seconds).ok()?;
-        let at = at.to_zoned(jiff::tz::TimeZone::system()).ok()?;
+        let at = at.to_zoned_datetime(jiff::tz::TimeZone::system()).ok()?;
         Some(at.timestamp().as_millisecond() + i64::from(ms.parse::<u16>().ok()?))
     };
     let now = (text == "now").then(|| Clock::new().now_ms());

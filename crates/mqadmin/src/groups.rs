@@ -213,7 +213,7 @@ async fn delete(tool: &Tool) -> anyhow::Result<()> {
     let (group, cluster) = (tool.text('g'), tool.given_text('c'));
     let header =
         DeleteSubscriptionGroupRequestHeader { group_name: group.into(), clean_offset: tool.get('r') };
-    let within = cluster.map(|cluster| format!(" in cluster [{cluster}]")).unwrap_or_default();
+    let within = cluster.map_or_default(|cluster| format!(" in cluster [{cluster}]"));
     let done = |address: &str| {
         format!("delete subscription group [{group}] from broker [{address}]{within} success.")
     };

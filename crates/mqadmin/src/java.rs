@@ -71,7 +71,7 @@ pub(super) fn constant(value: impl Serialize) -> String {
 /// Writes a local time to the second.
 pub(super) fn second(at_ms: i64) -> String {
     let at = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
-    at.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T").to_string()
+    at.to_zoned_datetime(jiff::tz::TimeZone::system()).strftime("%F %T").to_string()
 }
 
 /// Writes a local time to the millisecond.

@@ -87,7 +87,7 @@ impl Progress {
         }
         shown.phase = Some(phase);
         let percent = part.map(|part| (part.min(1.0) * 100.0) as u64);
-        let text = percent.map(|percent| format!("{percent} %, ")).unwrap_or_default()
+        let text = percent.map_or_default(|percent| format!("{percent} %, "))
             + &*rmq_lite_text::escape::line(&detail());
         if !has_bars() {
             // A little early, so that a caller who comes once a second is not passed over.

@@ -51,9 +51,7 @@ fn surplus(one: &str, other: &str) -> usize {
 
 /// Returns the end of the message about an unknown name: the name that was probably meant, if one is similar enough.
 pub fn did_you_mean<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> CodedText {
-    nearest(key, names)
-        .map(|name| coded!("did-you-mean", "; did you mean \"{name}\"?", name))
-        .unwrap_or_default()
+    nearest(key, names).map_or_default(|name| coded!("did-you-mean", "; did you mean \"{name}\"?", name))
 }
 
 /// Returns the end of an error about an unknown name: the nearest known name, or else all of them.

@@ -125,7 +125,7 @@ impl ClientTls {
             checks_host: self.checks_host && protocol != Protocol::Remoting,
             ..Verifier::new(self.trust.clone())
         };
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(crate::provider()))
             .with_safe_default_protocol_versions()
             .expect("the provider supports the default versions")
             .dangerous()

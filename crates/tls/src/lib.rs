@@ -23,10 +23,16 @@ pub use password::Password;
 pub use server::{PeerStream, ServerTls, channel_binding};
 pub use settings::{Mode, Settings};
 
+/// Returns the cryptography for TLS.
+#[expect(deprecated, reason = "the provider with post-quantum algorithms is much slower to build")]
+pub fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Returns 256 random bits from the operating system, in hexadecimal digits.
 pub fn random_token() -> String {
     let mut bytes = [0; 32];
-    let random = rustls::crypto::ring::default_provider().secure_random;
+    let random = provider().secure_random;
     random.fill(&mut bytes).expect("the operating system provides random bytes");
     bytes.map(|byte| format!("{byte:02x}")).concat()
 }

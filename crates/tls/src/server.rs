@@ -290,7 +290,7 @@ impl ServerTls {
         };
         let identity = sources.outgoing_pair.as_ref().map_or(&pair, |pair| &pair.value).clone();
         let trust = |file: Option<&Watched<Certificates>>| {
-            let mut authorities = file.map(|file| file.value.clone()).unwrap_or_default();
+            let mut authorities = file.map_or_default(|file| file.value.clone());
             authorities.extend(sources.authority.as_ref().map(|authority| authority.certificate.clone()));
             Trust::new(authorities, vec![pair.cert[0].clone(), identity.cert[0].clone()])
         };
@@ -344,7 +344,7 @@ impl ServerTls {
     }
 
     fn server_config(&self, pair: &Arc<CertifiedKey>, clients: Option<Verifier>) -> ServerConfig {
-        let mut provider = rustls::crypto::ring::default_provider();
+        let mut provider = crate::provider();
         provider.cipher_suites.retain(|suite| !self.settings.excluded_suites.contains(&suite.suite()));
         let builder = ServerConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()

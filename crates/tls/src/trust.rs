@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -33,7 +33,7 @@ impl Trust {
     pub(crate) fn new(authorities: Certificates, own: Certificates) -> Arc<Self> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities.iter().cloned());
-        let (roots, provider) = (Arc::new(roots), Arc::new(ring::default_provider()));
+        let (roots, provider) = (Arc::new(roots), Arc::new(crate::provider()));
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider).build().ok();
         let hints = if roots.len() <= HINTS_MAX { roots.subjects() } else { Vec::new() };
         Arc::new(Self { authorities, own, roots, hints, clients })
@@ -56,7 +56,7 @@ pub(crate) struct Verifier {
 
 impl Verifier {
     pub(crate) fn new(trust: Option<Arc<Trust>>) -> Self {
-        let algorithms = ring::default_provider().signature_verification_algorithms;
+        let algorithms = crate::provider().signature_verification_algorithms;
         Self { trust, checks_host: false, is_optional: false, clients_are_servers: false, algorithms }
     }
 

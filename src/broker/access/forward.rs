@@ -29,7 +29,7 @@ pub(super) async fn to_leader(broker: &Broker, request: Request) -> Answer {
         let _ = tokio::time::timeout(LEADER_LIMIT, member.watch().wait_for(|status| status.leader.is_some()))
             .await;
     }
-    let status = broker.member().map(|member| member.status()).unwrap_or_default();
+    let status = broker.member().map_or_default(|member| member.status());
     let Some(leader) = status.leader.filter(|leader| *leader != status.id) else {
         return Err(broker.not_leader().into());
     };

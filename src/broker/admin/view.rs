@@ -123,7 +123,7 @@ impl View for BrokerView {
     }
 
     fn queues(&self, topic: &str) -> Vec<QueueState> {
-        self.broker.topics.get(topic).map(|config| self.queues_of(&config).collect()).unwrap_or_default()
+        self.broker.topics.get(topic).map_or_default(|config| self.queues_of(&config).collect())
     }
 
     fn each_topic(&self, visit: &mut dyn FnMut(&str, &TopicState, &[QueueState])) {

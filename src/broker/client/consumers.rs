@@ -394,7 +394,7 @@ impl Consumers {
 
     /// Returns the members to notify of a change of a group.
     pub(super) fn peers_to_notify(&self, group: &str) -> Vec<Arc<Peer>> {
-        self.groups.read().by_name.get(group).map(ConsumerGroup::peers_to_notify).unwrap_or_default()
+        self.groups.read().by_name.get(group).map_or_default(ConsumerGroup::peers_to_notify)
     }
 
     /// Returns the client id and the groups of a connection.
@@ -403,12 +403,7 @@ impl Consumers {
     }
 
     pub(super) fn groups_of_peer(&self, peer: u64) -> Vec<String> {
-        self.groups
-            .read()
-            .of_peer
-            .get(&peer)
-            .map(|groups| groups.iter().cloned().collect())
-            .unwrap_or_default()
+        self.groups.read().of_peer.get(&peer).map_or_default(|groups| groups.iter().cloned().collect())
     }
 
     pub(super) fn silent_since(&self, limit_ms: i64) -> Vec<Arc<Peer>> {

@@ -79,7 +79,7 @@ impl Producers {
     /// Returns the members of a group; empty when it is not online.
     pub fn members(&self, group: &str) -> Vec<Member> {
         let groups = self.groups.read();
-        groups.by_name.get(group).map(|members| members.values().cloned().collect()).unwrap_or_default()
+        groups.by_name.get(group).map_or_default(|members| members.values().cloned().collect())
     }
 
     /// Returns every online group with its members.

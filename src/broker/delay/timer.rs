@@ -198,7 +198,7 @@ impl Timers {
                 last_read_time_ms: apache.last_read_time_ms,
             },
         };
-        let version = saved.map(|(checkpoint, _)| checkpoint.data_version).unwrap_or_default();
+        let version = saved.map_or_default(|(checkpoint, _)| checkpoint.data_version);
         Ok(Self {
             enabled: keys.timer_wheel_enable,
             checkpoint_file,

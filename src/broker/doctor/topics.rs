@@ -69,7 +69,7 @@ impl Look<'_> {
             let of_topic = |(topic, readers): (CompactString, Vec<String>)| {
                 let (config, stats) = (broker.topics.get(&topic), broker.stats.find_topic(&topic));
                 let stored = stats.as_ref().map_or(0, |stats| stats.stored().0 as i64);
-                let bounds = config.map(|config| broker.topic_bounds(&config)).unwrap_or_default();
+                let bounds = config.map_or_default(|config| broker.topic_bounds(&config));
                 Use {
                     new: bounds.iter().map(|queue| queue.messages()).sum::<i64>().min(stored),
                     is_empty: bounds.iter().all(|queue| queue.max == 0),

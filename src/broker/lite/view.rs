@@ -237,13 +237,7 @@ impl Broker {
         parent: &str,
         read: impl FnOnce(&Group) -> R,
     ) -> R {
-        self.lite
-            .table
-            .lock()
-            .get(group)
-            .filter(|state| *state.parent == *parent)
-            .map(read)
-            .unwrap_or_default()
+        self.lite.table.lock().get(group).filter(|state| *state.parent == *parent).map_or_default(read)
     }
 }
 

@@ -208,7 +208,7 @@ impl<'a> Copies<'a> {
     /// Returns the physical offset at which the message was next stored in its topic, as when a dead letter is resent.
     fn next_twin(&self, record: &MessageRecord<'_>) -> Option<i64> {
         let id = record.property(property_name::UNIQ_KEY).filter(|_| !record.topic.starts_with(RETRY_PREFIX));
-        let twins = id.map(|id| self.broker.records_with_id(record.topic, id)).unwrap_or_default();
+        let twins = id.map_or_default(|id| self.broker.records_with_id(record.topic, id));
         let twins = twins.iter().filter_map(|bytes| MessageRecord::decode(bytes).ok());
         twins.map(|twin| twin.physical_offset).filter(|at| *at > record.physical_offset).min()
     }

@@ -223,7 +223,7 @@ impl Points {
             return None;
         }
         let (due_ms, key) = self.due.first().filter(|(due_ms, _)| *due_ms <= now_ms)?.clone();
-        let offsets = self.points.get(&key).map(Point::unacked).unwrap_or_default();
+        let offsets = self.points.get(&key).map_or_default(Point::unacked);
         self.due.remove(&(due_ms, key.clone()));
         Some((key, offsets))
     }

@@ -46,7 +46,7 @@ impl RecordedRequest {
         };
         // A body that cannot be parsed is dropped: nobody can tell what is in it.
         let body = STANDARD.decode(&self.body).ok().and_then(clean);
-        self.body = body.map(|body| STANDARD.encode(body)).unwrap_or_default();
+        self.body = body.map_or_default(|body| STANDARD.encode(body));
     }
 }
 

@@ -346,7 +346,7 @@ impl Broker {
         self.topics.confirm(&origin);
         let queue_id = is_ordered(letter).then(|| {
             let id = letter.property(property_name::UNIQ_KEY);
-            let same_id = id.map(|id| self.records_with_id(&origin, id)).unwrap_or_default();
+            let same_id = id.map_or_default(|id| self.records_with_id(&origin, id));
             queue_of_copy(letter, &same_id, config.write_queue_nums)
         });
         self.put_anew(message, &config, queue_id.flatten())

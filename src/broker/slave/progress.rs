@@ -66,7 +66,7 @@ pub(super) async fn take_offsets(
     if first && before.is_empty() {
         // A new process, perhaps in the directory of an earlier one.
         match persist::load::<ConsumerOffsetSerializeWrapper>(&file) {
-            Ok(found) => before = found.map(|found| found.offset_table).unwrap_or_default(),
+            Ok(found) => before = found.map_or_default(|found| found.offset_table),
             Err(cause) => tracing::warn!(
                 "cannot load the saved copy of the master's offsets, so progress made on this slave may \
                  be lost: {cause}"

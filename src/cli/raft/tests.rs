@@ -48,7 +48,7 @@ impl ScriptedMember {
     }
 
     fn brokers(self: &Arc<Self>, _: Call<NoHeader>) -> Answer {
-        let left = self.lists_without_master.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1));
+        let left = self.lists_without_master.try_update(SeqCst, SeqCst, |left| left.checked_sub(1));
         let id = if left.is_ok() { "1" } else { "0" };
         let brokers = json!({"brokerAddrTable": {"g": {"brokerAddrs": {id: self.address}}}});
         Ok(Reply::success().body(brokers.to_string()))

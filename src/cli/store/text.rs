@@ -72,6 +72,6 @@ fn finding_text(finding: &Finding, root: &std::path::Path) -> String {
 pub(super) fn time(ms: i64) -> String {
     jiff::Timestamp::from_millisecond(ms).map_or_else(
         |_| format!("{ms} ms"),
-        |stamp| stamp.to_zoned(jiff::tz::TimeZone::system()).strftime("%F %T%.3f").to_string(),
+        |stamp| stamp.to_zoned_datetime(jiff::tz::TimeZone::system()).strftime("%F %T%.3f").to_string(),
     )
 }

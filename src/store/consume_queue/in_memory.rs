@@ -51,7 +51,7 @@ impl QueueSpace {
         let take_one = |left: usize| left.checked_sub(1);
         let files_left = self.queues_with_files.as_ref();
         files_left
-            .is_some_and(|left| left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take_one).is_err())
+            .is_some_and(|left| left.try_update(Ordering::Relaxed, Ordering::Relaxed, take_one).is_err())
     }
 }
 

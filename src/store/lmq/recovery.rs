@@ -68,7 +68,7 @@ impl Recovery {
             }
             _ => None,
         };
-        let mut table = saved.map(|(_, table)| table).unwrap_or_default();
+        let mut table = saved.map_or_default(|(_, table)| table);
         let (entries_dir, file_bytes) = (dir.join(ENTRIES_DIR), 2 * options.consume_queue_file_bytes);
         let mut loaded = None;
         if let Some((header, from)) = usable {

@@ -369,8 +369,9 @@ fn the_keeper_deletes_at_its_hour_or_for_room() {
     let file_bytes = store.options().commit_log_file_bytes as i64;
     store.retain();
     assert_eq!(begins(), 0, "it is not the hour");
-    let now =
-        jiff::Timestamp::from_millisecond(clock.now_ms()).unwrap().to_zoned(jiff::tz::TimeZone::system());
+    let now = jiff::Timestamp::from_millisecond(clock.now_ms())
+        .unwrap()
+        .to_zoned_datetime(jiff::tz::TimeZone::system());
     // The hour may end meanwhile.
     change(&|options| options.delete_when = format!("{:02};{}", now.hour(), (now.hour() + 1) % 24));
     store.retain();

@@ -163,7 +163,7 @@ impl Watcher {
         let pause = |census: &Census| {
             PAUSE_EACH.0 * census.topic_count() as u32 + PAUSE_EACH.1 * census.group_count() as u32
         };
-        PAUSE_MIN.max(self.census.as_ref().map(pause).unwrap_or_default())
+        PAUSE_MIN.max(self.census.as_ref().map_or_default(pause))
     }
 
     /// Returns the fingerprint of what is there without a broker, too.

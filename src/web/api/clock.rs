@@ -199,7 +199,7 @@ async fn show(State(state): Shared, InQuery(query): InQuery<ClockQuery>) -> Json
     let mut clock = clock_state(&state);
     if query.unanswered {
         let broker = state.broker();
-        let unanswered = read(move || broker.as_deref().map(Broker::unanswered).unwrap_or_default()).await?;
+        let unanswered = read(move || broker.as_deref().map_or_default(Broker::unanswered)).await?;
         (clock.unanswered, clock.unanswered_checks) = Some(unanswered).unzip();
     }
     Ok(Json(clock))

@@ -26,6 +26,7 @@ pub(crate) struct InQuery<T>(pub(crate) T);
 impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for InQuery<T> {
     type Rejection = Problem;
 
+    #[expect(clippy::unused_async_trait_impl, reason = "a ready future would need `T: Send`")]
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         Query::try_from_uri(&parts.uri).map(|Query(query)| Self(query)).map_err(|cause| query_problem(&cause))
     }

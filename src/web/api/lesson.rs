@@ -46,7 +46,7 @@ struct LessonList {
 type Latest = Extension<watch::Sender<Option<Slide>>>;
 
 pub(super) fn resource() -> Resource {
-    let latest: Latest = Extension(DRIVER.get().map(|driver| driver.slides()).unwrap_or_default());
+    let latest: Latest = Extension(DRIVER.get().map_or_default(|driver| driver.slides()));
     let follow_summary = "Streams the current step of the running lesson as server-sent events, on connect and after each \
                           change. The `data` of an event is null while no lesson is running.";
     let control_summary = "Starts, navigates or stops a lesson; `GET /lesson` shows the result. One lesson runs at a time, \

@@ -282,7 +282,7 @@ fn master_state(broker: &Broker) -> MasterState {
 }
 
 fn slave_state(broker: &Broker) -> SlaveState {
-    let view = broker.slave().map(|slave| slave.replica.view()).unwrap_or_default();
+    let view = broker.slave().map_or_default(|slave| slave.replica.view());
     SlaveState {
         log_ends: broker.store().max_physical_offset().0,
         master: view.master,

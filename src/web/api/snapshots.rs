@@ -242,8 +242,7 @@ async fn load_seed(
         let (options, now_ms) = (broker.store().options(), broker.clock().unskewed_ms());
         let (body_max, levels) = (options.max_message_bytes, &options.message_delay_level_ms);
         let seed = seed::read(&body, Source::Request, body_max, levels, now_ms);
-        let of_users =
-            seed.as_ref().map(|(seed, _)| broker.acl().seeded(&seed.users).warnings).unwrap_or_default();
+        let of_users = seed.as_ref().map_or_default(|(seed, _)| broker.acl().seeded(&seed.users).warnings);
         (seed, of_users, permit)
     });
     let (seed, of_users, _permit) = seed.await?;

@@ -239,7 +239,7 @@ fn described_denial(acl: &Acl, repeated: &Repeated, stored: &Users) -> AclDenial
 /// A user has one policy per resource, so the new one must keep what the existing one allows.
 fn widened(existing: &Policy, missing: &Policy, denial: &Denial) -> Policy {
     let mut policy = existing.clone();
-    let needed = denial.need().map(|need| need.actions).unwrap_or_default();
+    let needed = denial.need().map_or_default(|need| need.actions);
     if !policy.actions.iter().any(|action| *action == Action::All || needed.meets(Actions::of(*action))) {
         policy.actions.extend(&missing.actions);
     }

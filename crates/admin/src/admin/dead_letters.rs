@@ -34,7 +34,7 @@ impl Admin {
             let open = report::open_dead_letters(view, &dlq_topic(&group));
             let unread = open.map(|open| open - counts.values().sum::<usize>() as i64);
             let origins = counts.into_iter().map(|(topic, letters)| {
-                let mut groups = topic.as_deref().map(|topic| view.readers(topic)).unwrap_or_default();
+                let mut groups = topic.as_deref().map_or_default(|topic| view.readers(topic));
                 groups.retain(|group| !is_system_group(group));
                 Origin { topic, letters, groups }
             });

@@ -283,8 +283,8 @@ impl BrokerSnapshot {
             lite_lags: BTreeMap::new(),
             producers: producers.data,
             selection: rows.extra,
-            bounds: previous.map(|previous| previous.bounds.clone()).unwrap_or_default(),
-            consumers: previous.map(|previous| previous.consumers.clone()).unwrap_or_default(),
+            bounds: previous.map_or_default(|previous| previous.bounds.clone()),
+            consumers: previous.map_or_default(|previous| previous.consumers.clone()),
             failures: BTreeMap::new(),
         };
         snapshot.bounds.retain(|topic, _| snapshot.topics.contains_key(topic));

@@ -44,7 +44,7 @@ pub(super) fn frames(exchanges: &[Exchange]) -> Vec<String> {
 fn fields(frame: &Frame) -> Option<String> {
     let field = |(name, value): &(String, String)| {
         let long = ('a'..).zip(SEND_FIELDS.split(' ')).find(|(short, _)| name.chars().eq([*short]));
-        let long = long.map(|(_, long)| format!("({long})")).unwrap_or_default();
+        let long = long.map_or_default(|(_, long)| format!("({long})"));
         format!("{name}{long}={}", readable(value.as_bytes()))
     };
     let fields: Vec<_> = frame.fields.iter().map(field).collect();

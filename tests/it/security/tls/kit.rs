@@ -199,7 +199,7 @@ pub async fn call(address: &str, tls: Option<&ClientTls>, request: Request) -> R
 pub fn standard_client(ca: &str, version: &'static rustls::SupportedProtocolVersion) -> ClientConfig {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca).unwrap()).unwrap();
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(rmq_lite_tls::provider()));
     builder.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots).with_no_client_auth()
 }
 
