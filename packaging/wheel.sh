@@ -8,7 +8,7 @@ packages=wheels needs=python3
 
 tools=$root/target/wheel
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
-"$tools/bin/python" -m pip install -q --disable-pip-version-check 'hatchling>=1.27,<2' 'macholib>=1.16,<2' 'pyelftools>=0.31,<1'
+"$tools/bin/python" -m pip install -q --disable-pip-version-check 'hatchling>=1.33,<2' 'macholib>=1.16.4,<2' 'pyelftools>=0.33,<1'
 
 # Built from a copy, which keeps the checkout clean and takes Cargo.toml's version.
 mkdir "$work/project"

@@ -4,8 +4,6 @@ Every method is one call of the server's HTTP interface and takes its fields by 
 described in :mod:`rmq_lite.types`. A duration is a number of seconds, a ``timedelta``, or text such as ``"2h 30m"``.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json
@@ -17,13 +15,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Self, Unpack
 from urllib.parse import SplitResult, quote, urlsplit
 
 from . import _process, _run, _security, types
-
-if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
 
 __all__ = ["Clock", "Faults", "Messages", "Refused", "RmqLite", "Unmet"]
 

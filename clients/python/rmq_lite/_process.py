@@ -1,7 +1,5 @@
 """Finds the executable, and starts and stops a server's process."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import json
 import os

@@ -1,7 +1,5 @@
 """Requests to the ``rmq-lite run`` around this process: one line of JSON each way, on a connection of its own."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

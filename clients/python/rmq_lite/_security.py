@@ -1,7 +1,5 @@
 """Access control of a started server: its users go by environment, which a process list does not show."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Fixtures for pytest, which finds them by itself."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import Any
 

@@ -1,13 +1,11 @@
 """Fields of the HTTP interface. ``/api/v1/openapi.json`` of a running server says more about each."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Literal, TypedDict, Union
+from typing import Any, Literal, NotRequired, TypedDict
 
-Span = Union[str, float, timedelta]  # a number is seconds
-Body = Union[str, bytes, bytearray, Mapping[str, Any], Sequence[Any]]
+Span = str | float | timedelta  # a number is seconds
+Body = str | bytes | bytearray | Mapping[str, Any] | Sequence[Any]
 GroupState = Literal["pending", "in_flight", "consumed", "filtered", "skipped", "retrying", "dead", "unknown"]
 State = Literal["stored", "delivered", "retried", "rolled_back", GroupState]
 Next = Literal["delayed", "retry", "check", "any"]
@@ -78,11 +76,7 @@ class StateInGroup(TypedDict):
     state: GroupState
 
 
-class _MaybeTruncated(TypedDict, total=False):
-    body_truncated: bool
-
-
-class Message(_MaybeTruncated):
+class Message(TypedDict):
     id: str
     offset_id: str
     topic: str
@@ -95,6 +89,7 @@ class Message(_MaybeTruncated):
     properties: dict[str, str]
     body: str
     body_encoding: Literal["text", "base64"]
+    body_truncated: NotRequired[bool]
     reconsume_times: int
     state: State  # in the requested group, or else the worst in any group
     groups: list[StateInGroup]  # the worst first

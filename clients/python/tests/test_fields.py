@@ -40,7 +40,7 @@ def test_numbers_are_seconds(rmq_lite: RmqLite) -> None:
 
 def test_seed_takes_text_files_and_lists(rmq_lite: RmqLite, tmp_path: Path) -> None:
     file = tmp_path / "seed.yaml"
-    file.write_text(SEED, encoding="utf-8")
+    file.write_text(SEED)
     for seed in SEED, SEED.encode(), file, str(file), [{"topic": "Orders", "body": "Grüße 订单"}]:
         rmq_lite.reset(seed=False)
         rmq_lite.seed(seed)

@@ -42,7 +42,7 @@ def run(directory: Path, *command: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_each_worker_has_the_seed_the_faults_and_its_evidence(tmp_path: Path) -> None:
-    (tmp_path / "test_suite.py").write_text(SUITE, encoding="utf-8")
+    (tmp_path / "test_suite.py").write_text(SUITE)
     # Each of the two workers runs all three tests.
     done = run(tmp_path, *PYTEST, "-n", "2", "--dist", "each")
     assert "4 failed, 2 passed" in done.stdout, done.stdout + done.stderr
