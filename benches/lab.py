@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from .apache import Apache, Setup
 from .generator import Generator
@@ -30,8 +29,7 @@ from .rows import GrowthRow, Row
 from .servers import Floor, RmqLite, Server
 from .system import FAILURES, Failure, Word, await_quiet, compiler_cpu_us, cpu_us, log, run
 
-S = TypeVar("S", bound=Server)
-Starter = Callable[[], contextlib.AbstractContextManager[S]]
+type Starter[S: Server] = Callable[[], contextlib.AbstractContextManager[S]]
 
 QUICK_DIVISOR = 50
 # How often rmq-lite and the floors repeat their rounds without Apache.
@@ -55,7 +53,7 @@ FLOOR_COMMANDS = {
 @dataclass(frozen=True)
 class Load:
     name: str
-    measure: Callable[["Lab"], None]
+    measure: Callable[[Lab], None]
     rows: Sequence[Row | GrowthRow]
     # The Apache servers that `Lab.apaches` provides to this load.
     apache: Setup | None = None
@@ -129,7 +127,7 @@ class Lab:
             if time.monotonic() > deadline:
                 break
 
-    def compare(
+    def compare[S: Server](
         self,
         starters: Mapping[str, Starter[S]],
         turn: Callable[[S], Figures],
@@ -151,7 +149,7 @@ class Lab:
                     turns[name] = functools.partial(turn, server)
             self.alternate(turns)
 
-    def warm_up_jvm(self, name: str, server: S, turn: Callable[[S], Figures]) -> None:
+    def warm_up_jvm[S: Server](self, name: str, server: S, turn: Callable[[S], Figures]) -> None:
         """Repeats a turn until the JVM has compiled its code. Before that, a turn can cost three times as much."""
         shares: list[float] = []
         while len(shares) < 2 or max(shares[-2:]) > COMPILING_SHARE_MAX:
@@ -178,7 +176,9 @@ class Lab:
             if not self.outcome.failures:
                 self.compare({**self.stores(), **floors}, turn, prepare)
 
-    def compare_fresh(self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600) -> None:
+    def compare_fresh[S: Server](
+        self, starters: Mapping[str, Starter[S]], turn: Callable[[S], Figures], limit: float = 600
+    ) -> None:
         """Alternates between the servers, with a newly started one for each turn."""
 
         def fresh_turn(start: Starter[S]) -> Figures:

@@ -51,7 +51,7 @@ class Results:
         temporary.replace(path)
 
     @classmethod
-    def read(cls, path: Path) -> "Results":
+    def read(cls, path: Path) -> Results:
         saved = json.loads(path.read_text())
         return cls(saved["description"], saved["apache"], {name: Outcome(**load) for name, load in saved["loads"].items()})
 

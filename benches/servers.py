@@ -160,7 +160,7 @@ class RmqLite(Server):
         configuration = self.configure("slave", {**self.broker_keys("slave", free_port()), **keys})
         return [self.binary, "broker", "--name", f"bench-slave-{self.home.name}", "-c", configuration]
 
-    def api(self) -> contextlib.closing["Api"]:
+    def api(self) -> contextlib.closing[Api]:
         return contextlib.closing(Api(self.web))
 
 

@@ -12,9 +12,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
 
-T = TypeVar("T")
 Word = str | int | float | Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -102,7 +100,7 @@ def elapsed_ms(work: Callable[[], object]) -> float:
     return (time.perf_counter() - began) * 1_000
 
 
-def until(what: str, attempt: Callable[[], T | None], limit: float = 90) -> T:
+def until[T](what: str, attempt: Callable[[], T | None], limit: float = 90) -> T:
     """Returns the first true result, retrying after an `OSError`. Pauses for 1 ms or 1 % of the time so far."""
     began, reason = time.perf_counter(), ""
     while (spent := time.perf_counter() - began) < limit:

@@ -2,6 +2,7 @@
 """packaging/licenses.py DIR: writes LICENSE, NOTICE and THIRD-PARTY-LICENSES.txt to DIR.
 
 The third-party file covers the locked crates of every target, the console's libraries and the statically linked runtimes.
+The Dockerfile runs this script with Debian's Python 3.11.
 """
 
 import html

@@ -1,21 +1,21 @@
 #!/bin/bash
 # Checks proto/ against the descriptors in a released RocketMQ client, in both directions: compare.py.
-# Needs Python 3.10 or newer with venv; if it is missing the test is skipped, or fails with STRICT=1.
+# Needs Python 3.15 or newer with venv; if it is missing the test is skipped, or fails with STRICT=1.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 proto=$here/../../proto
 tools=$here/target/venv
 client=$here/target/client
 
-if ! python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 10))' 2> /dev/null; then
-    echo "skipped: the check of proto/, because python3 (3.10 or newer, with venv) is missing"
+if ! python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' 2> /dev/null; then
+    echo "skipped: the check of proto/, because python3 (3.15 or newer, with venv) is missing"
     [ "${STRICT:-0}" != 1 ] || exit 1
     exit 0
 fi
 if [ ! "$here/target/.complete" -nt "$here/run.sh" ]; then
     rm -rf "$tools" "$client"
     python3 -m venv "$tools"
-    "$tools/bin/pip" install -q --disable-pip-version-check grpcio-tools==1.86.0
+    "$tools/bin/pip" install -q --disable-pip-version-check grpcio-tools==1.86.1
     "$tools/bin/pip" install -q --disable-pip-version-check --no-deps --no-compile --target "$client" rocketmq-python-client==5.1.2
     touch "$here/target/.complete"
 fi

@@ -41,7 +41,7 @@ class Crate:
         items = [self.index[str(it)] for it in ids if str(it) in self.index]
         return [it for it in items if self.file.stem == "rmq_lite" or "doc(hidden)" not in str(it["attrs"])]
 
-    def target(self, item_id: int) -> tuple["Crate", Item | None]:
+    def target(self, item_id: int) -> tuple[Crate, Item | None]:
         """Returns the item that a `use` names and its crate; no item if that is outside the workspace."""
         wanted = self.paths.get(str(item_id))
         if str(item_id) in self.index or not wanted or not wanted["path"][0].startswith("rmq_lite"):
@@ -50,7 +50,7 @@ class Crate:
         same = (key for key, it in crate.paths.items() if (it["path"], it["kind"]) == (wanted["path"], wanted["kind"]))
         return crate, crate.index.get(next(same, ""))
 
-    def exports(self, module: Item) -> Iterator[tuple[str, "Crate", Item | None]]:
+    def exports(self, module: Item) -> Iterator[tuple[str, Crate, Item | None]]:
         """Yields the names in a module, each with its item and that item's crate."""
         for item in self.items(module["inner"]["module"]["items"]):
             if item["visibility"] != "public" or "impl" in item["inner"]:
