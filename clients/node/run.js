@@ -65,8 +65,8 @@ export async function lease(request) {
  * @returns {Promise<void>}
  */
 export async function reportFailed(test, web) {
-  // The round trip through UTF-8 replaces half a surrogate pair, which JSON parsers refuse.
-  const answer = await ask({ request: 'failed', test: Buffer.from(test.slice(0, NAME_MAX)).toString(), web });
+  // JSON parsers refuse half a surrogate pair.
+  const answer = await ask({ request: 'failed', test: test.slice(0, NAME_MAX).toWellFormed(), web });
   answer?.socket.destroy();
 }
 

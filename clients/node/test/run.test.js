@@ -5,9 +5,8 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { fileURLToPath } from 'node:url';
 
-const library = fileURLToPath(new URL('..', import.meta.url));
+const library = join(import.meta.dirname, '..');
 
 /**
  * Writes a project and runs node there under `run`, with a seed, a fault and evidence. `OWN` has the URL of run's server.
