@@ -1,3 +1,3 @@
 module github.com/rmq-lite/rmq-lite/clients/go
 
-go 1.21
+go 1.27

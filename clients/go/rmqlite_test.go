@@ -74,8 +74,7 @@ func ExampleStartServer() {
 
 	wanted := rmqlite.Messages{Topic: "orders", Timeout: time.Millisecond}
 	var found rmqlite.Found
-	var problem *rmqlite.Problem
-	if err := rmq.Call(ctx, "POST", "/await", wanted, &found); errors.As(err, &problem) {
+	if problem, is := errors.AsType[*rmqlite.Problem](rmq.Call(ctx, "POST", "/await", wanted, &found)); is {
 		fmt.Println(problem.Status, problem.Detail)
 	}
 	// Output: 408 timed out after 1ms with 0 of 1 matching messages; topic "orders" does not exist

@@ -3,11 +3,10 @@ package rmqlite
 // Access control of a started server: its users go by environment, where other users of the machine cannot read them.
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -77,10 +76,7 @@ func (s *Server) readSecurity(line []byte) {
 
 // httpClient returns a client that trusts the server's own CA, or the one in RMQ_LITE_TLS_CA.
 func (s *Server) httpClient() (*http.Client, error) {
-	path := s.ca
-	if path == "" {
-		path = os.Getenv(caVariable)
-	}
+	path := cmp.Or(s.ca, os.Getenv(caVariable))
 	if path == "" || !strings.HasPrefix(s.Web, "https:") {
 		return &client, nil
 	}
@@ -109,14 +105,4 @@ func (s *TestServer) CreateUser(user User, allow map[string][]string) {
 	if len(policies) > 0 {
 		ask[any](s, "POST", path+"/policies", map[string]any{"policies": policies})
 	}
-}
-
-// webToken returns the token with which this package's own calls pass a secured server.
-func webToken() (string, error) {
-	if token := os.Getenv("RMQ_LITE_WEB_TOKEN"); token != "" {
-		return token, nil
-	}
-	random := make([]byte, 16)
-	_, err := rand.Read(random)
-	return hex.EncodeToString(random), err
 }

@@ -1,7 +1,6 @@
 package rmqlite_test
 
 import (
-	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -27,9 +26,9 @@ func TestSecuredServer(t *testing.T) {
 	rmq.CreateUser(rmqlite.User{Name: "auditor", Secret: "other"}, map[string][]string{"Topic:audit": {"Pub"}})
 	auditor := rmqlite.Attach(t, &rmqlite.Server{Web: rmq.Web, AccessKey: "auditor", SecretKey: "other"})
 	auditor.Send(rmqlite.NewMessage{Topic: "audit", Body: "x"})
-	var problem *rmqlite.Problem
-	err := auditor.Call(context.Background(), "POST", "/messages", rmqlite.NewMessage{Topic: "orders", Body: "x"}, nil)
-	equal(t, "denied", true, errors.As(err, &problem) && problem.Status == 403)
+	err := auditor.Call(t.Context(), "POST", "/messages", rmqlite.NewMessage{Topic: "orders", Body: "x"}, nil)
+	problem, is := errors.AsType[*rmqlite.Problem](err)
+	equal(t, "denied", true, is && problem.Status == 403)
 
 	binary := os.Getenv("RMQ_LITE_BIN")
 	if binary == "" {

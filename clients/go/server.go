@@ -16,17 +16,19 @@ package rmqlite
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
-	"sort"
 	"strings"
 	"testing"
 	"time"
@@ -69,10 +71,8 @@ func StartServer(ctx context.Context, flags ...string) (*Server, error) {
 func startServer(ctx context.Context, flags, variables []string) (*Server, error) {
 	var token string
 	if len(variables) > 0 || hasFlag(flags, "--user") || hasFlag(flags, "--acl") {
-		var err error
-		if token, err = webToken(); err != nil {
-			return nil, err
-		}
+		// With the token, this package's own calls pass a secured server.
+		token = cmp.Or(os.Getenv("RMQ_LITE_WEB_TOKEN"), rand.Text())
 		variables = append(variables, "RMQ_LITE_WEB_TOKEN="+token)
 	}
 	binary, label, err := findExecutable()
@@ -171,9 +171,8 @@ func (s *Server) Stop() error {
 		return nil
 	}
 	s.stop()
-	var exit *exec.ExitError
-	if err := s.command.Wait(); errors.As(err, &exit) {
-		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(s.log.Bytes()))
+	if exit, is := errors.AsType[*exec.ExitError](s.command.Wait()); is {
+		return fmt.Errorf("%w: %s", exit, bytes.TrimSpace(s.log.Bytes()))
 	}
 	return nil
 }
@@ -201,11 +200,7 @@ func (s *Server) Call(ctx context.Context, method, path string, question, answer
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	token := s.Token
-	if token == "" {
-		token = os.Getenv("RMQ_LITE_WEB_TOKEN")
-	}
-	if token != "" {
+	if token := cmp.Or(s.Token, os.Getenv("RMQ_LITE_WEB_TOKEN")); token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	} else if s.SecretKey != "" {
 		request.SetBasicAuth(s.AccessKey, s.SecretKey)
@@ -244,15 +239,11 @@ type Problem struct {
 
 // Error returns the sentence and the evidence, an item a line.
 func (p *Problem) Error() string {
-	var names []string
-	for name := range p.Evidence {
-		if name != "findings" { // the sentence already has them
-			names = append(names, name)
-		}
-	}
-	sort.Strings(names)
 	lines := []string{p.Detail}
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(p.Evidence)) {
+		if name == "findings" { // the sentence already has them
+			continue
+		}
 		var items []json.RawMessage
 		_ = json.Unmarshal(p.Evidence[name], &items) // what is no list is in the sentence, too
 		for _, item := range items[:min(len(items), 10)] {

@@ -146,9 +146,9 @@ func ownAndAncestorNames(t testing.TB) []string {
 
 // embeddedTest returns the test that a wrapper embeds, or the zero Value.
 func embeddedTest(wrapper reflect.Value) reflect.Value {
-	for i := 0; i < wrapper.NumField(); i++ {
-		if field := wrapper.Type().Field(i); field.Anonymous && field.Type.Implements(reflect.TypeOf((*testing.TB)(nil)).Elem()) {
-			return wrapper.Field(i)
+	for field, value := range wrapper.Fields() {
+		if field.Anonymous && field.Type.Implements(reflect.TypeFor[testing.TB]()) {
+			return value
 		}
 	}
 	return reflect.Value{}
