@@ -43,16 +43,14 @@ func TestChaos(t *testing.T) {
 
 	seeds := make(chan int)
 	var workers sync.WaitGroup
-	for i := 0; i < 4; i++ {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
+	for range 4 {
+		workers.Go(func() {
 			for seed := range seeds {
 				if output, err := underRun("idempotent", fmt.Sprintf("--chaos=%d", seed)); err != nil {
 					t.Errorf("seed %d: %v\n%s", seed, err, output)
 				}
 			}
-		}()
+		})
 	}
 	for seed := 1; seed <= 50 && !t.Failed(); seed++ {
 		seeds <- seed

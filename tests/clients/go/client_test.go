@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"sort"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -74,7 +74,7 @@ func send(t *testing.T, p rocketmq.Producer, m ...*primitive.Message) *primitive
 func sendMany(t *testing.T, p rocketmq.Producer, topic, what string, count int) []string {
 	t.Helper()
 	var bodies []string
-	for i := 0; i < count; i++ {
+	for i := range count {
 		body := fmt.Sprintf("%s%03d", what, i)
 		send(t, p, message(topic, "T", body))
 		bodies = append(bodies, body)
@@ -191,12 +191,7 @@ func hasTopic(t *testing.T, s *server, topic string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range list.TopicList {
-		if name == topic {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list.TopicList, topic)
 }
 
 func equal(t *testing.T, what string, want, got any) {
@@ -208,7 +203,7 @@ func equal(t *testing.T, what string, want, got any) {
 
 func sorted(bodies []string) []string {
 	copied := append([]string{}, bodies...)
-	sort.Strings(copied)
+	slices.Sort(copied)
 	return copied
 }
 
@@ -218,7 +213,7 @@ func TestSendSync(t *testing.T) {
 	topic := createTopic(t, shared, "sync", 1)
 	p := newProducer(t, shared)
 	var bodies []string
-	for i := 0; i < 20; i++ {
+	for i := range 20 {
 		m := message(topic, "TagA", fmt.Sprintf("m%02d", i)).WithKeys([]string{"k1", "k2"})
 		m.WithProperty("city", "杭州")
 		equal(t, "queue offset", int64(i), send(t, p, m).QueueOffset)
@@ -251,7 +246,7 @@ func TestSendAsync(t *testing.T) {
 	p := newProducer(t, shared)
 	results := make(chan error, 400)
 	var bodies []string
-	for i := 0; i < 200; i++ {
+	for i := range 200 {
 		bodies = append(bodies, fmt.Sprintf("m%03d", i))
 		err := p.SendAsync(context.Background(), func(_ context.Context, result *primitive.SendResult, err error) {
 			if err == nil && result.Status != primitive.SendOK {
@@ -290,7 +285,7 @@ func TestSendOneway(t *testing.T) {
 	topic := createTopic(t, shared, "oneway", 2)
 	p := newProducer(t, shared)
 	var bodies []string
-	for i := 0; i < 50; i++ {
+	for i := range 50 {
 		bodies = append(bodies, fmt.Sprintf("m%02d", i))
 		if err := p.SendOneWay(context.Background(), message(topic, "", bodies[i])); err != nil {
 			t.Fatal(err)
@@ -306,7 +301,7 @@ func TestSendBatch(t *testing.T) {
 	p := newProducer(t, shared)
 	var batch []*primitive.Message
 	var bodies []string
-	for i := 0; i < 30; i++ {
+	for i := range 30 {
 		bodies = append(bodies, fmt.Sprintf("b%02d", i))
 		batch = append(batch, message(topic, "T", bodies[i]))
 	}
@@ -385,7 +380,7 @@ func TestTagFilter(t *testing.T) {
 	r := consume(t, shared, unique("g"), topic, "A || B")
 	p := newProducer(t, shared)
 	var wanted []string
-	for i := 0; i < 30; i++ {
+	for i := range 30 {
 		tag := []string{"A", "B", "C"}[i%3]
 		body := fmt.Sprintf("%s%02d", tag, i)
 		send(t, p, message(topic, tag, body))
@@ -407,7 +402,7 @@ func TestSqlFilter(t *testing.T) {
 	wanted := consumer.MessageSelector{Type: consumer.SQL92, Expression: "n BETWEEN 3 AND 5 OR region IN ('north') OR last IS NOT NULL"}
 	r := consumeSelected(t, shared, unique("g"), topic, wanted)
 	p := newProducer(t, shared)
-	for n := 0; n < 8; n++ {
+	for n := range 8 {
 		m := message(topic, "T", fmt.Sprint("m", n))
 		m.WithProperty("n", fmt.Sprint(n))
 		send(t, p, m)

@@ -88,7 +88,7 @@ func TestOrderly(t *testing.T) {
 	p := newProducer(t, shared, producer.WithQueueSelector(producer.NewHashQueueSelector()))
 	r := consume(t, shared, unique("g"), topic, "*", consumer.WithConsumerOrder(true))
 	var wanted []string
-	for step := 0; step < 10; step++ {
+	for step := range 10 {
 		for _, order := range []string{"a", "b", "c"} {
 			body := order + string(rune('0'+step))
 			m := message(topic, "T", body)

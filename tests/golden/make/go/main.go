@@ -46,7 +46,7 @@ func main() {
 		return consumer.ConsumeSuccess, nil
 	}))
 	check(c.Start())
-	for i := 0; i < 4; i++ {
+	for range 4 {
 		select {
 		case <-seen:
 		case <-time.After(time.Minute):
