@@ -14,10 +14,11 @@ after(end);
 
 const status = (page, tone, text) => page.locator(`header .status.${tone}`, {hasText: text});
 const findings = async () => (await told('doctor')).findings.filter(({severity}) => severity !== 'note').map(({id}) => id);
+const last = async (query) => Object.fromEntries(Object.entries(await told(`history${query}`)).map(([name, column]) => [name, column.at?.(-1)]));
 const placeholders = (text) => [...text.matchAll(/\{\d\}/g)].map(String).toSorted();
-const luminance = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, weight, at) => {
+const luminance = (colour) => [0.2126, 0.7152, 0.0722].reduce((sum, share, at) => {
   const part = parseInt(colour.slice(1 + 2 * at, 3 + 2 * at), 16) / 255;
-  return sum + weight * (part <= 0.03928 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4);
+  return sum + share * (part <= 0.03928 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4);
 }, 0);
 
 test('an empty server shows both addresses, and each client gets the one that it needs', async () => {
@@ -175,13 +176,13 @@ test('the Overview does not move under the pointer when topics, activity and fin
   await panel(page, 'history').locator('canvas').nth(1).waitFor();
   await page.getByText(/^Doctor: \d notes?$/).waitFor();
   await target.hover();
-  const before = await target.boundingBox();
+  const box = await target.boundingBox();
   traffic(t, {topics: ['a-1', 'a-2', 'a-3']});
   await change('POST', 'replication', {paused: true});
   t.after(() => change('POST', 'replication', {paused: false}));
   await panel(page, 'doctor').getByText('replication is paused').waitFor({state: 'attached'});
   await panel(page, 'topics').getByRole('button', {name: '3 new'}).waitFor();
-  assert.deepEqual(await target.boundingBox(), before);
+  assert.deepEqual(await target.boundingBox(), box);
   await page.mouse.move(0, 0);
   await row(page, 'topics', 'a-3').waitFor();
   await page.close();
@@ -261,7 +262,6 @@ test('the history is there when a page opens, has a gap for the stopped master, 
   await desk.subscribe({billing: 'orders'});
   await change('POST', 'clock', {advance: '2h'});
   traffic(t, {topic: 'orders'});
-  const last = async (query) => Object.fromEntries(Object.entries(await told(`history${query}`)).map(([name, column]) => [name, column.at?.(-1)]));
   const page = await open({hash: '#/clients'});
   await status(page, 'warn', '1 group needs attention').waitFor();
   await until('a sample has the traffic', async () => (await last('?group=billing')).in_per_second > 0);
@@ -337,10 +337,10 @@ test('recent activity starts before the page is opened, and a tab that comes bac
   await change('PUT', 'topics/earlier', {});
   const page = await open();
   const news = (topic) => panel(page, 'recent').getByText(`Topic ${topic} was created.`);
-  const hide = (value) => page.evaluate((value) => {
+  const hide = (isHidden) => page.evaluate((value) => {
     Object.defineProperty(document, 'hidden', {value, configurable: true});
     document.dispatchEvent(new Event('visibilitychange'));
-  }, value);
+  }, isHidden);
   await news('earlier').waitFor();
   await hide(true);
   await change('PUT', 'topics/meanwhile', {});

@@ -201,6 +201,8 @@ test('a message is found by its key, and its timeline grows as it is consumed', 
   await steps.nth(1).getByText(/due .*, in (1 h 59|2 h 0) min/).waitFor();
 });
 
+const roundRobin = (key) => change('POST', 'messages', [0, 1, 2, 3].map((queue_id) => ({topic: 'lanes', body: `${key} in ${queue_id}`, keys: [key], queue_id})));
+
 test('queues are shown as lanes, with a warning for a key that is in several', async (t) => {
   await change('POST', 'messages', ['created', 'paid', 'sent'].map((tag) => ({topic: 'lanes', body: tag, keys: ['order-1'], tag, sharding_key: 'order-1'})));
   const page = await show(t, '#/topics/lanes');
@@ -211,7 +213,6 @@ test('queues are shown as lanes, with a warning for a key that is in several', a
   assert.deepEqual([await lanes.count(), await lanes.getByRole('link').allInnerTexts()], [1, ['order-1 created', 'order-1 paid', 'order-1 sent']]);
   assert.equal(await page.getByText('are not ordered').count(), 0);
   await leave(page);
-  const roundRobin = (key) => change('POST', 'messages', [0, 1, 2, 3].map((queue_id) => ({topic: 'lanes', body: `${key} in ${queue_id}`, keys: [key], queue_id})));
   await roundRobin('order-2');
   await page.getByText('Key "order-2" is in 4 queues, so its messages are not ordered.').waitFor();
   await roundRobin('order-3');

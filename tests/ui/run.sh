@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests of the console: types and lints of its modules, and its behaviour in a browser against a real server.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/ui/run.sh
-# Needs Node 20 or newer with npm, and Chromium (CHROMIUM=/path/to/it when it has another name); for the Java clients Maven and a
+# Needs Node 26 or newer with npm, and Chromium (CHROMIUM=/path/to/it when it has another name); for the Java clients Maven and a
 # JDK; for the token `unshare` and `ip`.
 # STRICT=1: a missing tool is a failure; otherwise it is named and its tests are left out.
 # KEEP_SHOTS=DIR keeps a picture of each page. UI_FROM_DISK=1 takes scripts and styles from ui/, so that a change needs no build.
@@ -35,7 +35,8 @@ fi
 
 if [ "${1:-}" != --bench ]; then
     npx --no-install tsc -p . && echo "types: ok" || failed="$failed types"
-    (cd ../.. && tests/ui/node_modules/.bin/oxlint --deny-warnings -c tests/ui/.oxlintrc.json ui tests/ui) || failed="$failed lints"
+    (cd ../.. && tests/ui/node_modules/.bin/oxlint --deny-warnings -c tests/ui/.oxlintrc.json --ignore-path tests/ui/.oxlintignore \
+        ui tests/ui) || failed="$failed lints"
 fi
 
 bin=${RMQ_LITE_BIN:-}
