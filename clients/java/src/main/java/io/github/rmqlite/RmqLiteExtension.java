@@ -83,6 +83,7 @@ public final class RmqLiteExtension
     }
 
     /** The server of this context or of one around it; JUnit closes what is kept here together with the context. */
+    @SuppressWarnings("deprecation") // JUnit 5 lacks computeIfAbsent.
     private RmqLite serverOf(ExtensionContext context) {
         ExtensionContext.Store store = context.getStore(Namespace.create(RmqLiteExtension.class));
         Class<?> testClass = context.getRequiredTestClass();
@@ -116,6 +117,7 @@ public final class RmqLiteExtension
     }
 
     /** A server in use: its address is in the system properties that RocketMQ's clients and Spring read. */
+    @SuppressWarnings("deprecation") // Before 5.13, JUnit closes only a CloseableResource.
     private static final class Use implements CloseableResource, AutoCloseable {
         final RmqLite server;
         private final Runnable release;
