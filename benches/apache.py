@@ -43,7 +43,7 @@ def jars(version: str) -> Path:
     directory = CACHE / f"apache-{version}"
     if not (directory / ".complete").exists():
         if not shutil.which("mvn"):
-            raise Failure("mvn is missing; Apache RocketMQ needs Maven and Java 11 or newer")
+            raise Failure("mvn is missing; Apache RocketMQ needs Maven and Java 25 or newer")
         log(f"fetching Apache RocketMQ {version} with Maven")
         options = [f"-Drocketmq.version={version}", "-DincludeScope=runtime", f"-DoutputDirectory={directory}"]
         run(["mvn", "-q", "-B", "-f", ROOT / "benches/pom.xml", "dependency:copy-dependencies", *options], limit=1_200)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests of rmq-lite with unmodified Apache clients: Java 5.5.0, 5.3.3 and 4.9.8 (Maven, JDK 11 or newer), Go.
+# Tests of rmq-lite with unmodified Apache clients: Java 5.5.0, 5.3.3 and 4.9.8 (Maven, JDK 25 or newer), Go.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.5.0|java-5.3.3|java-4.9.8|go|first-steps|grpc|lessons|kill-loop|raft-kill-loop]...
 # Without arguments the first four kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
 # languages than Java, which grpc runs, with tests of what else their clients can do. kill-loop kills the server ROUNDS times (50)
@@ -114,7 +114,7 @@ for part; do
                 python=$here/first-steps/python/target
                 mvn -q -B -f "$here/first-steps/java/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$ROCKETMQ_JARS"
                 [ -e "$python/bin/python" ] || python3 -m venv "$python"
-                "$python/bin/pip" install -q --disable-pip-version-check JPype1==1.5.2
+                "$python/bin/pip" install -q --disable-pip-version-check JPype1==1.8.1
                 first_steps first-steps/python "$python/bin/python" first_steps.py
             fi
         fi

@@ -1,5 +1,5 @@
 # Sourced by the tests that run beside a real Apache RocketMQ 5.3.3, this one's and ../mixed; takes the executable from RMQ_LITE_BIN.
-# Needs mvn (for the jars) and a JDK, 11 or newer; what is missing is named, with STRICT=1 as a failure.
+# Needs mvn (for the jars) and a JDK, 25 or newer; what is missing is named, with STRICT=1 as a failure.
 set -euo pipefail
 handover=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 jars=$handover/target/jars

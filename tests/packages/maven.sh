@@ -38,21 +38,21 @@ link_except "$HOME/.m2/repository/io/github" "$work/m2/io/github" rmq-lite
 
 # A PATH with only what Maven's launcher needs.
 mkdir "$work/bin"
-for tool in mvn java sh uname dirname basename ls expr tr cat which readlink; do
+for tool in mvn java sh uname dirname basename ls expr tr sed cat which readlink; do
     if found=$(type -P "$tool"); then ln -s "$found" "$work/bin/"; fi
 done
 
 mkdir -p "$work/a project/src/test/java"
 cd "$work/a project"
 ln -s "$repository" "$work/dist"
-others='<dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter-engine</artifactId><version>5.11.4</version></dependency>'
+others='<dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter-engine</artifactId><version>6.1.3</version></dependency>'
 others+='<dependency><groupId>org.apache.rocketmq</groupId><artifactId>rocketmq-client</artifactId><version>5.3.3</version></dependency>'
 cat > pom.xml << POM
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId><artifactId>first</artifactId><version>1</version>
   <properties>
-    <maven.compiler.source>1.8</maven.compiler.source><maven.compiler.target>1.8</maven.compiler.target>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   $(first_block xml | sed "s|/path/to/rmq-lite/dist/maven|$work/dist|; s|</dependencies>|$others&|")
@@ -62,9 +62,9 @@ cat > pom.xml << POM
     <dependency><groupId>io.grpc</groupId><artifactId>grpc-api</artifactId><version>1.53.0</version></dependency>
   </dependencies></dependencyManagement>
   <build><plugins>
-    <plugin><artifactId>maven-resources-plugin</artifactId><version>3.3.1</version></plugin>
-    <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.13.0</version></plugin>
-    <plugin><artifactId>maven-surefire-plugin</artifactId><version>3.5.2</version></plugin>
+    <plugin><artifactId>maven-resources-plugin</artifactId><version>3.5.0</version></plugin>
+    <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.16.0</version></plugin>
+    <plugin><artifactId>maven-surefire-plugin</artifactId><version>3.7.0</version></plugin>
   </plugins></build>
 </project>
 POM

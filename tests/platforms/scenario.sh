@@ -1,7 +1,7 @@
 #!/bin/bash
 # tests/platforms/scenario.sh [--under wine|qemu] BINARY
 # Runs Scenario.java, which drives BINARY with Apache's Java client: natively, under Wine (Windows) or under qemu (arm64 Linux).
-# Needs mvn and a JDK, 11 or newer. If a tool is missing the test is skipped, or fails with STRICT=1. Works with bash 3.2.
+# Needs mvn and a JDK, 25 or newer. If a tool is missing the test is skipped, or fails with STRICT=1. Works with bash 3.2.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 jars=$here/target/jars

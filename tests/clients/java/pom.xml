@@ -18,8 +18,8 @@
     <parallel.tests>4</parallel.tests>
     <!-- where the servers keep their logs and data -->
     <scratch>${java.io.tmpdir}</scratch>
-    <junit.version>5.11.4</junit.version>
-    <maven.compiler.release>11</maven.compiler.release>
+    <junit.version>6.1.3</junit.version>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- one directory of classes and reports per client version: two runs never see each other's -->
     <rmq.build>${project.basedir}/target/${rocketmq.version}</rmq.build>
@@ -72,12 +72,12 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
         <configuration>
           <testIncludes><include>${sources.included}</include></testIncludes>
           <testExcludes><exclude>${sources.excluded}</exclude></testExcludes>
@@ -86,7 +86,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
+        <version>3.7.0</version>
         <configuration>
           <forkCount>1</forkCount>
           <reuseForks>true</reuseForks>

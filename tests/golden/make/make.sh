@@ -1,6 +1,6 @@
 #!/bin/bash
 # Makes the files of tests/golden anew: a real Apache 5.3.3 with small files, real clients, a recorder between them.
-# Needs mvn, JDK 11+, go, python3. JARS may name a directory that keeps the jars for the next time. NAMESRV_PORT and BROKER_PORT must be free on 127.0.0.1 to 127.0.0.3.
+# Needs mvn, JDK 25+, go, python3. JARS may name a directory that keeps the jars for the next time. NAMESRV_PORT and BROKER_PORT must be free on 127.0.0.1 to 127.0.0.3.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 golden=$(dirname "$here")

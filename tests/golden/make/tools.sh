@@ -3,7 +3,7 @@
 #   tools.sh EXPORTER.jar DASHBOARD.jar           records a real Apache 5.3.3 into tests/golden/tools.jsonl
 #   tools.sh EXPORTER.jar DASHBOARD.jar NAMESRV   shows what the tools make of a running server, and records nothing
 # The jars are built from apache/rocketmq-exporter and apache/rocketmq-dashboard (mvn package; the dashboard's pages are not
-# needed: -Dskip.npm -Dskip.installnodenpm). Needs mvn, JDK 17+, python3, curl. What the tools show is left in OUT (./tools-shown).
+# needed: -Dskip.npm -Dskip.installnodenpm). Needs mvn, JDK 25+, python3, curl. What the tools show is left in OUT (./tools-shown).
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 exporter=$(readlink -f "$1") dashboard=$(readlink -f "$2") target=${3:-}

@@ -4,12 +4,16 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>3.2.12</version>
+    <!-- The binder needs classes that Spring Boot 4 has removed. -->
+    <version>3.5.16</version>
     <relativePath/>
   </parent>
   <groupId>example</groupId>
   <artifactId>first-steps-spring-cloud-stream</artifactId>
   <version>1</version>
+  <properties>
+    <java.version>25</java.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.springframework.boot</groupId>
