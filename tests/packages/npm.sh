@@ -32,7 +32,7 @@ mkdir "$work/a project" "$work/bin"
 ln -s "$(node -p process.execPath)" "$(command -v sh)" "$work/bin/"
 cd "$work/a project"
 echo '{ "private": true }' > package.json
-npm install --save-dev --prefer-offline rocketmq-client-nodejs@1.0.8 vitest@3.2.4 > "$work/log"
+npm install --save-dev --prefer-offline rocketmq-client-nodejs@1.0.8 vitest@5.1.2 > "$work/log"
 awk 'inside && /^```/ { exit } inside; $0 == "```js" { inside = 1 }' "$readme" > first.test.mjs
 
 # isolated [VARIABLE=VALUE]... COMMAND...: PATH has only node and sh.
