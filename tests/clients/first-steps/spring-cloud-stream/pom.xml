@@ -4,7 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <!-- The binder needs classes that Spring Boot 4 has removed. -->
+    <!-- RocketMQ's binder does not run on Spring Boot 4. -->
     <version>3.5.16</version>
     <relativePath/>
   </parent>
@@ -14,6 +14,18 @@
   <properties>
     <java.version>25</java.version>
   </properties>
+  <dependencyManagement>
+    <dependencies>
+      <!-- The binder's own Spring Cloud Stream needs a Spring Boot that is too old for Java 25. -->
+      <dependency>
+        <groupId>org.springframework.cloud</groupId>
+        <artifactId>spring-cloud-dependencies</artifactId>
+        <version>2025.0.1</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+    </dependencies>
+  </dependencyManagement>
   <dependencies>
     <dependency>
       <groupId>org.springframework.boot</groupId>
