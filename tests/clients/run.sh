@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests of rmq-lite with unmodified Apache clients: Java 5.5.0, 5.3.3 and 4.9.8 (Maven, JDK 25 or newer), Go.
+# Tests of rmq-lite with unmodified Apache clients: Java 5.5.0, 5.3.3 and 4.9.8 (Maven 3.10 and JDK 25, or newer), Go.
 #   RMQ_LITE_BIN=target/debug/rmq-lite tests/clients/run.sh [java-5.5.0|java-5.3.3|java-4.9.8|go|first-steps|grpc|lessons|kill-loop|raft-kill-loop]...
 # Without arguments the first four kinds of clients. first-steps runs the programs of docs/clients.md, but for those by gRPC in other
 # languages than Java, which grpc runs, with tests of what else their clients can do. kill-loop kills the server ROUNDS times (50)
