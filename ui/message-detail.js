@@ -17,6 +17,9 @@ import {say} from './words.js';
 
 /** @import {Message, MessageWithTimeline, Overview} from './api-types.js' */
 
+const button = (/** @type {string} */ sign, /** @type {string} */ label, /** @type {string} */ key, /** @type {() => void} */ click) =>
+  html`<button type="button" class="plain" aria-label=${label} title=${`${label} (${key})`} onClick=${click}>${sign}</button>`;
+
 /**
  * @param {{id: string, other: string, link: import('./message-search.js').Link, onStep: (by: number) => void, onClose: () => void,
  *   overview: Overview | null, now: number}} props `other` is the ID of the message to compare with; `onStep` opens a neighbor in the list
@@ -24,8 +27,6 @@ import {say} from './words.js';
 export function MessageDetail({id, other, link, onStep, onClose, overview, now}) {
   const {value, error} = useFresh(() => api.message(id), overview, id);
   const [copied, setCopied] = useState(/** @type {Message | null} */ (null));
-  const button = (/** @type {string} */ sign, /** @type {string} */ label, /** @type {string} */ key, /** @type {() => void} */ click) =>
-    html`<button type="button" class="plain" aria-label=${label} title=${`${label} (${key})`} onClick=${click}>${sign}</button>`;
   return html`<section class="detail" aria-label=${say`Message details`}>
     <div class="detail-head"><h2 title=${value ? nameOf(value) : id}>${value ? nameOf(value) : id}</h2>${value && html`<${State} state=${value.state} />`}
       <p class="choices"><button type="button" class="plain" disabled=${!value} onClick=${() => setCopied(value)}>${say`Send a copy`}</button>

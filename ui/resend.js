@@ -42,11 +42,12 @@ export function ResendMatching({group, like, onResent, onClose}) {
     <ul>${Object.entries(like).map(([field, value]) => html`<li key=${field}><code>${field}: ${value}</code></li>`)}</ul><//>`;
 }
 
+const readers = (/** @type {string} */ topic) => api.topic(topic).then(({groups}) => groups.map((reader) => reader.group), () => []);
+
 /** @param {{group: string, letters: Message[], onResent: (letters: Message[]) => void, onClose: () => void}} props */
 export function ResendSelected({group, letters, onResent, onClose}) {
   const findOrigins = () => {
     const topics = letters.map(({properties}) => properties.RETRY_TOPIC ?? null);
-    const readers = (/** @type {string} */ topic) => api.topic(topic).then(({groups}) => groups.map((reader) => reader.group), () => []);
     return Promise.all([...new Set(topics)].map(async (topic) =>
       ({topic, letters: topics.filter((other) => other === topic).length, groups: topic === null ? [] : await readers(topic)})));
   };

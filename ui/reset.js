@@ -33,7 +33,7 @@ export function ResetOffsets({group, proposed, onClose, onReset}) {
     let isCurrent = true;
     if (to && place.lite_topic !== '') {
       api.moveOffsets(group.name, {...request, dry_run: true})
-        .then(({queues}) => ({queues}), (cause) => ({problem: cause.message}))
+        .then((moved) => ({queues: moved.queues}), (cause) => ({problem: cause.message}))
         .then((result) => { if (isCurrent) setPreview({...result, of: choices}); });
     }
     return () => { isCurrent = false; };

@@ -14,6 +14,9 @@ const SUGGESTED_MAX = 200;
 /** A sentence of the server, with commands between backticks. @param {{text: import('../sentences.js').Sentence}} props */
 const Sentence = ({text}) => html`<span class="sentence">${sayCoded(text).split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>`;
 
+const field = (/** @type {string} */ label, /** @type {object} */ props) => html`<label><span>${label}</span>
+  <input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${props} /></label>`;
+
 /** @param {{user: string, users: AclUser[]}} props `user` is the initial one */
 export function Explain({user, users}) {
   const [result, setResult] = useState(/** @type {AclExplanation | undefined} */ (undefined));
@@ -23,8 +26,6 @@ export function Explain({user, users}) {
     const fields = [...new FormData(/** @type {HTMLFormElement} */ (event.target))].map(([name, value]) => [name, `${value}`.trim()]);
     setResult(await run(() => acl.explain(Object.fromEntries(fields))));
   };
-  const field = (/** @type {string} */ label, /** @type {object} */ props) => html`<label><span>${label}</span>
-    <input autocomplete="off" autocapitalize="off" spellcheck=${false} ...${props} /></label>`;
   return html`<${Panel} id="explain" title=${say`Why is a request allowed or denied?`}><form class="filter" onSubmit=${submit}>
       ${field(say`User`, {name: 'user', required: true, list: 'user-names', defaultValue: user})}
       <datalist id="user-names">${users.slice(0, SUGGESTED_MAX).map(({name}) => html`<option key=${name} value=${name} />`)}</datalist>

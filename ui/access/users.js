@@ -27,20 +27,21 @@ function useFilter(rows, textOf, label) {
   return {text, field, matching: rows.filter((row) => textOf(row).toLowerCase().includes(text.toLowerCase()))};
 }
 
+const userCells = (/** @type {AclUser} */ user) => html`<td><a href=${to('access', user.name)}>${user.name}</a><${Marks} user=${user} /></td>
+  <td>${user.user_type === 'Super' ? say`May do everything` : user.policies.length === 0 ? html`<span class="quiet">${say`No policies`}</span>`
+    : html`${user.policies.slice(0, 3).map((policy) => html`<${PolicyLine} policy=${policy} />`)}
+      ${user.policies.length > 3 && html`<span class="under">${say`and ${count(user.policies.length - 3)} more`}</span>`}`}</td>
+  <td data-label=${say`Defined in`}>${user.origin === 'stored' ? say`Broker's store` : html`<code>${user.file ?? '--user'}</code>`}</td>
+  <td class="number">${user.origin !== 'stored' && html`<${Badge} title=${whyFixed(user)}>${say`read-only`}<//>`}</td>`;
+
 /** @param {{users: AclUser[], access: Session}} props */
 export function Users({users, access}) {
   const [isCreating, setCreating] = useState(false);
   const {text, field, matching} = useFilter(users, ({name}) => name, say`Filter by name`);
-  const cells = (/** @type {AclUser} */ user) => html`<td><a href=${to('access', user.name)}>${user.name}</a><${Marks} user=${user} /></td>
-    <td>${user.user_type === 'Super' ? say`May do everything` : user.policies.length === 0 ? html`<span class="quiet">${say`No policies`}</span>`
-      : html`${user.policies.slice(0, 3).map((policy) => html`<${PolicyLine} policy=${policy} />`)}
-        ${user.policies.length > 3 && html`<span class="under">${say`and ${count(user.policies.length - 3)} more`}</span>`}`}</td>
-    <td data-label=${say`Defined in`}>${user.origin === 'stored' ? say`Broker's store` : html`<code>${user.file ?? '--user'}</code>`}</td>
-    <td class="number">${user.origin !== 'stored' && html`<${Badge} title=${whyFixed(user)}>${say`read-only`}<//>`}</td>`;
   return html`<${Panel} id="users" title=${say`Users`} tally=${users.length}
       tools=${access.cluster_update && html`<button type="button" class="plain" onClick=${() => setCreating(true)}>${say`Create user`}</button>`}>
       ${field}${matching.length === 0 ? html`<${Nothing}>${text ? say`No users match.` : say`No users yet.`}<//>`
-        : html`<${Rows} rows=${matching} keyOf=${(/** @type {AclUser} */ {name}) => name} scope=${text} head=${[say`User`, say`Policies`, say`Defined in`]} cells=${cells} />`}<//>
+        : html`<${Rows} rows=${matching} keyOf=${(/** @type {AclUser} */ {name}) => name} scope=${text} head=${[say`User`, say`Policies`, say`Defined in`]} cells=${userCells} />`}<//>
     ${isCreating && html`<${UserForm} access=${access} onClose=${() => setCreating(false)} />`}`;
 }
 
