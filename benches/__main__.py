@@ -6,7 +6,7 @@
   python3 -m benches table               the last results as Markdown
   python3 -m benches chart > chart.svg   their advantage over Apache as a chart
 
-`make bench` builds rmq-lite and the tools first. Apache needs Maven and Java 11 or newer, and the gRPC loads need h2load.
+`make bench` builds rmq-lite and the tools first. Apache needs Maven and Java 25, and the gRPC loads need h2load.
 """
 
 import argparse

@@ -30,7 +30,7 @@ need_zigbuild() {
     ! command -v cargo-zigbuild > /dev/null || return 0
     local tools=$root/target/zigbuild
     [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
-    "$tools/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
+    "$tools/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.25.1 ziglang==0.17.1
     PATH=$tools/bin:$PATH
 }
 

@@ -20,7 +20,7 @@ fi
 rustup --quiet target add x86_64-pc-windows-gnu aarch64-apple-darwin
 zig=$PWD/target/zigbuild
 [ -x "$zig/bin/pip" ] || python3 -m venv "$zig"
-"$zig/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.24.1 ziglang==0.17.1
+"$zig/bin/pip" install -q --disable-pip-version-check cargo-zigbuild==0.25.1 ziglang==0.17.1
 
 export RUSTC_WORKSPACE_WRAPPER=$PWD/tests/platforms/lint-crate.sh
 cargo check --quiet --all-targets --target x86_64-pc-windows-gnu
