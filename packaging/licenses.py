@@ -19,8 +19,6 @@ ROOT = Path(__file__).resolve().parent.parent
 TARGETS = (ROOT / "packaging/targets.txt").read_text().split()
 LICENSE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 SOURCE_SUFFIXES = {".rs", ".c", ".h", ".py", ".sh", ".toml"}
-# Crates whose licence file only another crate of the same repository ships.
-LICENSE_SHIPPED_BY = {"mimalloc": "libmimalloc-sys"}
 RULE = "=" * 100
 
 
@@ -59,13 +57,11 @@ def crate_notices() -> Iterator[Notice]:
     platforms = [f"--filter-platform={target}" for target in TARGETS]
     metadata = json.loads(run("cargo", "metadata", "--quiet", "--locked", "--format-version=1", *platforms))
     packages = {f"{package['name']} v{package['version']}": package for package in metadata["packages"]}
-    folders = {packages[name]["name"]: Path(packages[name]["manifest_path"]).parent for name in linked}
     for name in sorted(linked):
         package = packages[name]
         if package["source"] is None:  # a crate of this repository
             continue
-        sibling = LICENSE_SHIPPED_BY.get(package["name"])
-        folder = folders[sibling] if sibling else Path(package["manifest_path"]).parent
+        folder = Path(package["manifest_path"]).parent
         files = {path for path in folder.rglob("*") if LICENSE_FILE.match(path.name) and path.suffix not in SOURCE_SUFFIXES}
         files.update(folder.glob("LICENSES/*"))
         if package["license_file"]:

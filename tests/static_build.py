@@ -31,6 +31,11 @@ class StaticBuild(unittest.TestCase):
         self.assertIn("rd", flags)
         self.assertNotIn("hg", flags)
 
+    @unittest.skipUnless(sys.platform == "linux", "reads /proc")
+    def test_a_command_under_run_may_still_use_huge_pages(self):
+        command = ["grep", "THP_enabled", "/proc/self/status"]
+        self.assertEqual(subprocess.check_output([BINARY, "run", "--", *command]), subprocess.check_output(command))
+
     @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
     def test_calls_between_crates_are_direct(self):
         # An indirect call needs 8 bytes there for its function, and there are tens of thousands.
