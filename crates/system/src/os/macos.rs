@@ -85,7 +85,7 @@ pub(super) fn descriptor_cap() -> Option<u64> {
 
 pub fn boot_id() -> String {
     let bytes = sysctl::<64>(c"kern.bootsessionuuid").unwrap_or([0; 64]);
-    CStr::from_bytes_until_nul(&bytes).map(|id| id.to_string_lossy().into_owned()).unwrap_or_default()
+    CStr::from_bytes_until_nul(&bytes).map_or_default(|id| id.to_string_lossy().into_owned())
 }
 
 pub fn memory_bytes() -> Option<u64> {
