@@ -44,7 +44,8 @@ check() {
     [ "$binary" = "$work/target/$target/dist/rmq-lite" ] || fail "build.sh printed '$binary'"
     "$binary"
     [ -z "$(find . -name '*.profraw')" ] || fail "the result still records a profile"
-    cat "target/$target"/dist/deps/*.ll > compiled.ll
+    find "target/$target/dist" -name '*.ll' -exec cat {} + > compiled.ll
+    [ -s compiled.ll ] || fail "the compiler wrote no LLVM IR"
     ! grep -qF '"function_entry_count", i64 3}' compiled.ll || has_profile=yes
     [ "$(wc -l < trainings) $has_profile" = "$*" ] || fail "expected '$*', got '$(wc -l < trainings) $has_profile'"
 }
