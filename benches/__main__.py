@@ -2,6 +2,7 @@
 
   python3 -m benches run                 the suite `main`
   python3 -m benches run growth sql      suites and single loads; `all` selects every load
+  python3 -m benches run --profile send  also shows where rmq-lite's CPU time goes; needs perf
   python3 -m benches list                the suites and their loads
   python3 -m benches table               the last results as Markdown
   python3 -m benches chart > chart.svg   their advantage over Apache as a chart
@@ -16,13 +17,14 @@ import os
 import platform
 import re
 import resource
+import shutil
 import signal
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from . import apache, baseline, chart, suites, table
+from . import apache, baseline, chart, profiler, suites, table
 from .lab import Lab
 from .results import Results, apache_name
 from .system import CACHE, FAILURES, Failure, log, run
@@ -37,6 +39,7 @@ def describe(lab: Lab) -> str:
         f"{time.strftime('%F')}: {run([lab.binary, '--version']).strip()} on {os.cpu_count()} cores of "
         f"{model[1] if model else platform.machine()}, {memory_gb:.0f} GB, Linux {platform.release()}, load average "
         f"{os.getloadavg()[0]:.2f} at the start. Rounds: {lab.rounds}."
+        + (f" Apache runs on {run(['java', '--version']).splitlines()[0]}." if lab.versions and shutil.which("java") else "")
         + (" Quick run: sizes are a fiftieth of those stated, so the figures are not comparable." if lab.quick else "")
     )
 
@@ -47,6 +50,8 @@ def run_loads(args: argparse.Namespace) -> int:
     for program in args.binary, args.tools / "floor":
         if not program.is_file():
             raise Failure(f"{program} is missing; `make bench` builds it")
+    if args.profile:
+        profiler.check()
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -56,9 +61,8 @@ def run_loads(args: argparse.Namespace) -> int:
     find_baseline = functools.cache(lambda: args.baseline or baseline.build())
     CACHE.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="run-", dir=CACHE) as work:
-        lab = Lab(
-            Path(work), args.binary, args.tools, find_baseline, versions, args.rounds or (1 if args.quick else 3), args.quick
-        )
+        rounds = args.rounds or (1 if args.quick else 3)
+        lab = Lab(Path(work), args.binary, args.tools, find_baseline, versions, rounds, args.quick, args.profile)
         results = Results(describe(lab), [apache_name(version) for version in versions])
         if args.update:
             results.loads = Results.read(args.output).loads
@@ -70,7 +74,8 @@ def run_loads(args: argparse.Namespace) -> int:
                 results.save(args.output)
     log(f"finished after {time.monotonic() - began:.0f} s; the results are in {args.output}")
     print(table.markdown(results), end="")
-    return int(any(results.loads[load.name].failures for load in loads))
+    outcomes = (results.loads[load.name] for load in loads)
+    return int(any(outcome.failures or outcome.profile_failures for outcome in outcomes))
 
 
 def list_loads() -> None:
@@ -99,6 +104,7 @@ def arguments() -> argparse.Namespace:
     add("--update", action="store_true", help="keep the other loads' results in the output file")
     add("--rounds", type=int, help="measured rounds of each load (default: 3)")
     add("--quick", action="store_true", help="one round at a fiftieth of the sizes, to check that the loads work")
+    add("--profile", action="store_true", help="sample further turns of rmq-lite with perf, in the loads that allow it")
     commands.add_parser("list", help="list the suites and their loads")
     for name, output in ("table", "Markdown"), ("chart", "SVG"):
         command = commands.add_parser(name, help=f"print saved results as {output}")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from .apache import Apache, Setup
 from .generator import Generator
+from .profiler import Profile, sampling
 from .results import (
     EPHEMERAL,
     FLOOR,
@@ -68,9 +69,14 @@ class Lab:
     versions: Sequence[str]
     rounds: int
     quick: bool
+    wants_profiles: bool = False
     outcome: Outcome = field(default_factory=Outcome)
     _setup: Setup | None = None
     _running: dict[str, Apache] = field(default_factory=dict)
+    # Whether the current load has called `profiled`.
+    _has_profile: bool = False
+    # Set only during `profile_turn`.
+    _profile: Profile | None = None
 
     @functools.cached_property
     def generator(self) -> Generator:
@@ -85,7 +91,7 @@ class Lab:
         return max(2, full // QUICK_DIVISOR) if self.quick else full
 
     def run(self, load: Load) -> Outcome:
-        began, self.outcome = time.monotonic(), Outcome()
+        began, self.outcome, self._has_profile = time.monotonic(), Outcome(), False
         if load.apache != self._setup:
             self.close()
             self._setup = load.apache
@@ -102,13 +108,14 @@ class Lab:
             self._running.popitem()[1].close()
 
     @contextlib.contextmanager
-    def attempt(self, name: str) -> Iterator[None]:
-        """Records a failure instead of raising it."""
+    def attempt(self, name: str, failures: list[str] | None = None) -> Iterator[None]:
+        """Records a failure instead of raising it, by default in `Outcome.failures`."""
         try:
             yield
         except FAILURES as error:
-            self.outcome.failures.append(f"{name}: {' '.join(str(error).split()) or type(error).__name__}")
-            log(f"  FAILED: {self.outcome.failures[-1]}")
+            failure = f"{name}: {' '.join(str(error).split()) or type(error).__name__}"
+            (self.outcome.failures if failures is None else failures).append(failure)
+            log(f"  FAILED: {failure}")
 
     def record(self, name: str, figures: Figures) -> None:
         self.outcome.samples.setdefault(name, []).append({key: round(value, 4) for key, value in figures.items()})
@@ -126,6 +133,22 @@ class Lab:
             order = succeeded[::-1]
             if time.monotonic() > deadline:
                 break
+        for name in order:
+            self.profile_turn(name, turns[name])
+
+    def profile_turn(self, name: str, turn: Callable[[], object]) -> None:
+        """With `--profile`, repeats a turn of rmq-lite under perf. That slows the server, so the turn's figures are discarded."""
+        if self.wants_profiles and self._has_profile and name in STORES:
+            self._profile = self.outcome.profiles.setdefault(name, Profile())
+            with self.attempt(f"the profile of {name}", self.outcome.profile_failures):
+                turn()
+            self._profile = None
+
+    def profiled[T](self, server: Server, work: Callable[[], T]) -> T:
+        """Does the part of a turn that its figures are about; in a `profile_turn`, perf samples the server meanwhile."""
+        self._has_profile = True
+        with sampling(server.pids, self._profile) if self._profile else contextlib.nullcontext():
+            return work()
 
     def compare[S: Server](
         self,

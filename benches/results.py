@@ -5,6 +5,8 @@ import statistics
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+from .profiler import Profile
+
 Figures = dict[str, float]
 
 # Names under which samples are stored.
@@ -33,6 +35,10 @@ class Outcome:
     samples: dict[str, list[Figures]] = field(default_factory=dict)
     failures: list[str] = field(default_factory=list)
     seconds: float = 0
+    # By store.
+    profiles: dict[str, Profile] = field(default_factory=dict)
+    # Apart from `failures`, because the measured figures stay valid.
+    profile_failures: list[str] = field(default_factory=list)
 
     def values(self, server: str, figure: str) -> list[float]:
         return [sample[figure] for sample in self.samples.get(server, []) if figure in sample]
@@ -53,7 +59,11 @@ class Results:
     @classmethod
     def read(cls, path: Path) -> Results:
         saved = json.loads(path.read_text())
-        return cls(saved["description"], saved["apache"], {name: Outcome(**load) for name, load in saved["loads"].items()})
+        loads = {}
+        for name, load in saved["loads"].items():
+            profiles = {store: Profile(**counts) for store, counts in load.pop("profiles", {}).items()}
+            loads[name] = Outcome(**load, profiles=profiles)
+        return cls(saved["description"], saved["apache"], loads)
 
 
 def ratios(numerators: list[float], denominators: list[float]) -> list[float]:

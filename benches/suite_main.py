@@ -56,7 +56,7 @@ def compare_sends(lab: Lab, messages: int, *flags: Word, prepare: Callable[[Serv
 
         def turn(server: Server) -> Figures:
             occupy()
-            return lab.generator.turn(server, "producer", lab.size(messages), *flags)
+            return lab.profiled(server, lambda: lab.generator.turn(server, "producer", lab.size(messages), *flags))
 
         lab.compare_with_floors(lab.floors(*FLOORS), turn, prepare)
 
@@ -89,11 +89,10 @@ def pull(lab: Lab) -> None:
             with Floor(lab.work, lab.tools / "floor", "--backlog", log) as floor:
                 yield floor
 
-    lab.compare_with_floors(
-        {**lab.floors(LOG_FLOOR, FLOOR), SAME_LOG_FLOOR: same_log_floor},
-        lambda server: lab.generator.turn(server, "consumer", lab.size(2_000_000), *flags, "--rewind"),
-        prepare,
-    )
+    def turn(server: Server) -> Figures:
+        return lab.profiled(server, lambda: lab.generator.turn(server, "consumer", lab.size(2_000_000), *flags, "--rewind"))
+
+    lab.compare_with_floors({**lab.floors(LOG_FLOOR, FLOOR), SAME_LOG_FLOOR: same_log_floor}, turn, prepare)
 
 
 def latency(lab: Lab) -> None:
@@ -102,7 +101,8 @@ def latency(lab: Lab) -> None:
         lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 5_000, "--messages", lab.size(15_000))
 
     def turn(server: Server) -> Figures:
-        return lab.generator.bench(server, "latency", "--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
+        flags = ("--topic", "waiting", "--rate", 1_000, "--duration", lab.generator.seconds)
+        return lab.profiled(server, lambda: lab.generator.bench(server, "latency", *flags))
 
     lab.compare_with_floors(lab.floors(*RELAYS), turn, prepare)
 
@@ -115,21 +115,26 @@ def compare_grpc(lab: Lab, turn: Callable[[Server], Figures], jvm_warm_up: Calla
 
 
 def grpc_send(lab: Lab) -> None:
-    compare_grpc(lab, lambda server: metered(server, lambda: lab.generator.grpc_send(server, "grpc-send", 64, lab.size(20_000))))
+    def turn(server: Server) -> Figures:
+        send = functools.partial(lab.generator.grpc_send, server, "grpc-send", 64, lab.size(20_000))
+        return lab.profiled(server, lambda: metered(server, send))
+
+    compare_grpc(lab, turn)
 
 
 def grpc_receive(lab: Lab) -> None:
     def turn(server: Server, messages: int = 10_000) -> Figures:
         sent = lab.generator.grpc_send(server, "grpc", 64, lab.size(messages))
         await_quiet(server.pids, limit=3)
-        return metered(server, lambda: lab.generator.grpc_client(server, "consume", int(sent["messages"])))
+        consume = functools.partial(lab.generator.grpc_client, server, "consume", int(sent["messages"]))
+        return lab.profiled(server, lambda: metered(server, consume))
 
     compare_grpc(lab, turn, lambda server: turn(server, 30_000))
 
 
 def grpc_latency(lab: Lab) -> None:
     def turn(server: Server, messages: int = 500) -> Figures:
-        return lab.generator.grpc_client(server, "latency", lab.size(messages))
+        return lab.profiled(server, lambda: lab.generator.grpc_client(server, "latency", lab.size(messages)))
 
     compare_grpc(lab, turn, lambda server: turn(server, 2_000))
 
@@ -158,6 +163,7 @@ def compare_groups(
             for _ in range(turns):
                 group.settle()
                 lab.record(name, turn(group))
+            lab.profile_turn(name, lambda: turn(group))
 
     rounds = lab.rounds * (1 + FLOOR_REPEATS if floor and not lab.quick else 1)
     for index in range(max(rounds, len(lab.versions))):
@@ -171,7 +177,8 @@ def compare_groups(
 
 def raft(lab: Lab) -> None:
     def turn(group: Server) -> Figures:
-        return lab.generator.bench(group, "producer", *ONE_AT_A_TIME, "--duration", lab.generator.seconds)
+        flags = (*ONE_AT_A_TIME, "--duration", lab.generator.seconds)
+        return lab.profiled(group, lambda: lab.generator.bench(group, "producer", *flags))
 
     def floor() -> None:
         with lab.attempt(REPLICATED_FLOOR), ReplicatedFloor(lab.work, lab.tools / "floor") as group:
@@ -186,7 +193,8 @@ def many_topics(lab: Lab) -> None:
     topics, messages = lab.size(10_000), lab.size(PIPELINED)
 
     def turn(many: Server, one: Server) -> Figures:
-        spread = lab.generator.turn(many, "producer", messages, "--topic", "many", "--topics", topics, "--queues", 8)["cpu_us"]
+        flags = ("--topic", "many", "--topics", topics, "--queues", 8)
+        spread = lab.profiled(many, lambda: lab.generator.turn(many, "producer", messages, *flags))["cpu_us"]
         single = lab.generator.turn(one, "producer", messages, "--topic", "one", "--queues", 8)["cpu_us"]
         return {"ratio": spread / single, "cpu_us": spread, "one_topic_cpu_us": single}
 
@@ -210,7 +218,8 @@ def many_topics(lab: Lab) -> None:
 def create_topics(lab: Lab) -> None:
     def create_and_remove(start: Callable[[], RmqLite], topics: int) -> Figures:
         with start() as server:
-            created = elapsed_ms(lambda: lab.generator.create_topics(server, "many", topics, 8))
+            create = functools.partial(elapsed_ms, lambda: lab.generator.create_topics(server, "many", topics, 8))
+            created = lab.profiled(server, create) if topics == lab.size(10_000) else create()
             return {"create_ms": created, "remove_ms": elapsed_ms(server.stop) + elapsed_ms(server.close)}
 
     def turn(start: Callable[[], RmqLite]) -> Figures:
@@ -241,7 +250,7 @@ def restore(lab: Lab) -> None:
         lab.generator.fill(server, 100, *flags)
         await_quiet(server.pids, limit=3)
         with server.api() as api:
-            return {"ms": elapsed_ms(lambda: api.call("POST", "restore", {"name": "fixture"}))}
+            return {"ms": lab.profiled(server, lambda: elapsed_ms(lambda: api.call("POST", "restore", {"name": "fixture"})))}
 
     def copy_turn() -> Figures:
         duplicate.unlink(missing_ok=True)

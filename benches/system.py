@@ -41,11 +41,18 @@ def words(command: Iterable[Word]) -> list[str]:
 
 def run(command: Sequence[Word], limit: float = 180, environment: dict[str, str] = ENVIRONMENT) -> str:
     """Runs a command and returns its standard output."""
+    return run_to_end(command, limit, environment).stdout
+
+
+def run_to_end(
+    command: Sequence[Word], limit: float = 180, environment: dict[str, str] = ENVIRONMENT
+) -> subprocess.CompletedProcess[str]:
+    """Runs a command that must succeed, and returns both of its outputs."""
     done = subprocess.run(words(command), env=environment, capture_output=True, text=True, timeout=limit)
     if done.returncode != 0:
         reason = (done.stderr.strip() or done.stdout.strip())[-400:]
         raise Failure(f"{Path(str(command[0])).name} exited with {done.returncode}: {reason}")
-    return done.stdout
+    return done
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:

@@ -1,16 +1,22 @@
-"""Formats results as Markdown: one table of comparisons, and one for the growth suite if it ran."""
+"""Formats results as Markdown: one table of comparisons, and one each for the growth suite and the profiles if they ran."""
 
+import collections
+import statistics
 from collections.abc import Iterable, Iterator
 
-from .results import STORES, Outcome, Results, middle_half, ratios, summary
+from .profiler import PARTS
+from .results import STORES, Outcome, Results, middle_half, number, ratios, summary
 from .rows import GrowthRow, Row
 from .suite_growth import FACTORS, figure
 from .suites import ALL
+
+FUNCTIONS_SHOWN = 3
 
 
 def markdown(results: Results) -> str:
     comparisons: list[list[str]] = []
     growth: list[list[str]] = []
+    profiles: list[list[str]] = []
     notes: list[str] = []
     for load in ALL:
         if outcome := results.loads.get(load.name):
@@ -19,14 +25,19 @@ def markdown(results: Results) -> str:
                     comparisons += comparison_lines(row, outcome, results.apache)
                 else:
                     growth += growth_lines(row, outcome)
+            if isinstance(load.rows[0], Row):
+                profiles += profile_lines(load.rows[0], outcome, results.apache)
             notes += (f"- `{load.name}`: {note}" for note in notes_of(outcome))
     head = ["Load", "Store", "rmq-lite", *results.apache, "Advantage", "Reference", "rmq-lite ÷ reference", "Goal", "Result"]
     growth_head = ["Operation", "Sizes", "Store", "CPU µs per", "Usual", "Tenfold", "CPU ratio"]
     growth_head += ["Memory KiB, usual", "Tenfold", "Memory ratio"]
+    profile_head = ["Load", "Store", "Advantage of the references", "Samples", f"{' / '.join(PARTS).capitalize()}, %"]
+    profile_head += ["Largest kernel functions, % of all"]
     legend = "Cells show the median and the range, or in brackets the quartiles. Ratios are taken within each round."
     if comparisons and results.apache:
         legend += f" The advantage is the factor by which rmq-lite is better than {' / '.join(results.apache)}."
-    parts = [results.description, table(head, comparisons), table(growth_head, growth), legend, "\n".join(notes)]
+    tables = [table(head, comparisons), table(growth_head, growth), table(profile_head, profiles)]
+    parts = [results.description, *tables, legend, "\n".join(notes)]
     return "\n\n".join(part for part in parts if part) + "\n"
 
 
@@ -72,8 +83,28 @@ def growth_lines(row: GrowthRow, outcome: Outcome) -> Iterator[list[str]]:
             yield [row.label, f"{sizes[0][0]:,.0f} and {sizes[1][0]:,.0f} {row.scaled}", store, row.unit, *cells]
 
 
+def profile_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator[list[str]]:
+    """A reference's advantage is that over the better Apache release. It is left out unless all releases were measured."""
+    advantages = []
+    for name in row.references:
+        by_release = [row.advantages(outcome, name, apache) for apache in apaches]
+        if by_release and all(by_release):
+            advantages.append(f"{name} {number(min(map(statistics.median, by_release)))}")
+    for store in STORES:
+        if (profile := outcome.profiles.get(store)) and (samples := profile.samples):
+            largest = collections.Counter(profile.kernel_functions).most_common(FUNCTIONS_SHOWN)
+            yield [
+                row.label.rsplit(", ", 1)[0],
+                store,
+                joined(advantages),
+                f"{samples:,}",
+                joined(f"{100 * profile.parts.get(part, 0) / samples:.0f}" for part in PARTS),
+                "; ".join(f"`{function}` {100 * count / samples:.0f}" for function, count in largest) or "–",
+            ]
+
+
 def notes_of(outcome: Outcome) -> Iterator[str]:
-    yield from (f"failed on {failure}" for failure in outcome.failures)
+    yield from (f"failed on {failure}" for failure in outcome.failures + outcome.profile_failures)
     for name in outcome.samples:
         if errors := sum(outcome.values(name, "errors")):
             yield f"{name} rejected {errors:,.0f} requests, which are not counted as messages"

@@ -1,12 +1,15 @@
 """The benchmark calls a goal met or missed only if it has measured what the goal needs."""
 
+import contextlib
 import itertools
+import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
-from benches import chart
-from benches.lab import WARM_UP_TURNS_MAX, Lab
+from benches import chart, table
+from benches.lab import WARM_UP_TURNS_MAX, Lab, Load
+from benches.profiler import Profile
 from benches.results import FLOOR, PERSISTENT, Outcome, Results
 from benches.rows import Row
 from benches.system import Failure
@@ -66,3 +69,74 @@ class WarmUp(unittest.TestCase):
     def test_a_jvm_that_keeps_compiling_is_not_measured(self):
         with self.assertRaisesRegex(Failure, f"still compiling after {WARM_UP_TURNS_MAX} turns"):
             self.turns_until_warm(itertools.repeat(6))
+
+
+class Profiles(unittest.TestCase):
+    SCRIPT = """\
+ ffffffff81e5a1c7 clear_page_erms ([kernel.kallsyms])
+ ffffffff81e5a1c7 clear_page_erms ([kernel.kallsyms])
+ ffffffff81e5a1c9 clear_page_erms ([kernel.kallsyms])
+ ffffffff81c01000 tcp_sendmsg ([kernel.kallsyms])
+ ffffffffc0001000 [unknown] ([unknown])
+     55d0c0a01000 [unknown] (/my (new) build/rmq-lite)
+     55d0c0a02000 <impl Hash for (A, B)>::hash (/my (new) build/rmq-lite)
+     55d0c0a03000 main (/my (new) build/rmq-lite)
+     7f10c0a01000 __memmove_avx_unaligned (/usr/lib/libc.so.6)
+     7ffc00001000 [unknown] ([vdso])
+"""
+
+    def test_saved_samples_become_shares_beside_the_floors_advantage(self):
+        profile = Profile()
+        profile.add(self.SCRIPT, "", Path("/my (new) build/rmq-lite"))
+        samples = {name: [{"cpu_us": cost}] for name, cost in {PERSISTENT: 10, FLOOR: 5, "A": 70, "B": 60}.items()}
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, "results.json")
+            Results("", ["A", "B"], {"send": Outcome(samples, profiles={PERSISTENT: profile})}).save(path)
+            printed = table.markdown(Results.read(path))
+        line = "| Pipelined send | persistent | floor 12.0 | 10 | 50 / 30 / 10 | `clear_page_erms` 30; `tcp_sendmsg` 10 |"
+        self.assertIn(line, printed.splitlines())
+
+    def test_a_recording_with_wrong_shares_is_not_counted(self):
+        for script, warnings, reason in [
+            (self.SCRIPT + "incompatible file format", "", "not a sample"),
+            (self.SCRIPT, "Warning:\nProcessed 5 events and lost 2 chunks!\n\nCheck IO/CPU overload!", "perf lost 2 chunks$"),
+            (self.SCRIPT + "     55d0c0a01000 [unknown] ([unknown])\n" * 6, "", "no file for most samples"),
+        ]:
+            profile = Profile()
+            with self.subTest(reason), self.assertRaisesRegex(Failure, reason):
+                profile.add(script, warnings, Path())
+            self.assertEqual(profile, Profile())
+
+    def test_a_failed_profile_is_reported_and_cancels_no_round(self):
+        lab = Lab(Path(), Path(), Path(), Path, [], rounds=3, quick=False, wants_profiles=True)
+        lab.stores = lambda: {PERSISTENT: lambda: contextlib.nullcontext(mock.Mock(is_jvm=False))}
+
+        def measure(lab):
+            lab.compare_with_floors({}, lambda server: lab.profiled(server, lambda: {"cpu_us": 1}))
+
+        sampling = mock.Mock(side_effect=Failure("perf lost 2 chunks"))
+        with mock.patch.multiple("benches.lab", sampling=sampling, await_quiet=mock.DEFAULT, log=lambda _: None):
+            outcome = lab.run(Load("send", measure, []))
+        self.assertEqual((len(outcome.samples[PERSISTENT]), outcome.failures), (12, []))
+        self.assertIn("failed on the profile of persistent: perf lost 2 chunks", table.notes_of(outcome))
+
+    def test_only_further_turns_of_rmq_lite_are_sampled_and_their_figures_are_discarded(self):
+        turns, sampled = [], []
+        lab = Lab(Path(), Path(), Path(), Path, [], rounds=2, quick=False, wants_profiles=True)
+
+        def work(name):
+            turns.append(name)
+            return {"turn": len(turns)}
+
+        @contextlib.contextmanager
+        def sampling(*_):
+            yield
+            sampled.append(len(turns))
+
+        marked = {name: lambda name=name: lab.profiled(mock.Mock(), lambda: work(name)) for name in (PERSISTENT, FLOOR)}
+        with mock.patch.multiple("benches.lab", sampling=sampling, log=lambda _: None):
+            outcome = lab.run(Load("marked", lambda lab: lab.alternate(marked), []))
+            lab.run(Load("unmarked", lambda lab: lab.alternate({PERSISTENT: lambda: work("unmarked")}), []))
+        self.assertEqual(turns, [PERSISTENT, FLOOR, FLOOR, PERSISTENT, PERSISTENT, "unmarked", "unmarked"])
+        self.assertEqual(sampled, [5])
+        self.assertEqual(outcome.values(PERSISTENT, "turn"), [1, 4])
