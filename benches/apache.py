@@ -18,6 +18,8 @@ JVM_FLAGS = [
     "-Xmx1g",
     "-XX:+UseG1GC",
     "-XX:-UsePerfData",
+    # The warm-up reads the CPU time of the compiler threads, which would be lost if an idle one ended.
+    "-XX:-UseDynamicNumberOfCompilerThreads",
     "-XX:MaxDirectMemorySize=1g",
     "-Dio.netty.tryReflectionSetAccessible=true",
     *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in ("java.nio", "sun.nio.ch", "jdk.internal.misc")),
