@@ -65,7 +65,7 @@ def run_loads(args: argparse.Namespace) -> int:
         lab = Lab(Path(work), args.binary, args.tools, find_baseline, versions, rounds, args.quick, args.profile)
         results = Results(describe(lab), [apache_name(version) for version in versions])
         if args.update:
-            results.loads = Results.read(args.output).loads
+            results.keep_loads_of(Results.read(args.output))
         began = time.monotonic()
         with contextlib.closing(lab):
             for index, load in enumerate(loads, 1):

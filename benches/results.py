@@ -2,7 +2,7 @@
 
 import json
 import statistics
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
 from .profiler import Profile
@@ -39,6 +39,8 @@ class Outcome:
     profiles: dict[str, Profile] = field(default_factory=dict)
     # Apart from `failures`, because the measured figures stay valid.
     profile_failures: list[str] = field(default_factory=list)
+    # The description of the run that measured this load, if that is not the last one.
+    earlier_run: str | None = None
 
     def values(self, server: str, figure: str) -> list[float]:
         return [sample[figure] for sample in self.samples.get(server, []) if figure in sample]
@@ -55,6 +57,10 @@ class Results:
         temporary = path.with_suffix(".tmp")
         temporary.write_text(json.dumps(asdict(self), indent=1, ensure_ascii=False) + "\n")
         temporary.replace(path)
+
+    def keep_loads_of(self, earlier: Results) -> None:
+        for name, outcome in earlier.loads.items():
+            self.loads[name] = replace(outcome, earlier_run=outcome.earlier_run or earlier.description)
 
     @classmethod
     def read(cls, path: Path) -> Results:

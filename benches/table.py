@@ -18,6 +18,7 @@ def markdown(results: Results) -> str:
     growth: list[list[str]] = []
     profiles: list[list[str]] = []
     notes: list[str] = []
+    earlier_runs: dict[str, list[str]] = {}
     for load in ALL:
         if outcome := results.loads.get(load.name):
             for row in load.rows:
@@ -28,6 +29,9 @@ def markdown(results: Results) -> str:
             if isinstance(load.rows[0], Row):
                 profiles += profile_lines(load.rows[0], outcome, results.apache)
             notes += (f"- `{load.name}`: {note}" for note in notes_of(outcome))
+            if outcome.earlier_run:
+                earlier_runs.setdefault(outcome.earlier_run, []).append(f"`{load.name}`")
+    notes += (f"- {', '.join(names)}: from the run of {description}" for description, names in earlier_runs.items())
     head = ["Load", "Store", "rmq-lite", *results.apache, "Advantage", "Reference", "rmq-lite ÷ reference", "Goal", "Result"]
     growth_head = ["Operation", "Sizes", "Store", "CPU µs per", "Usual", "Tenfold", "CPU ratio"]
     growth_head += ["Memory KiB, usual", "Tenfold", "Memory ratio"]

@@ -54,6 +54,17 @@ class Verdicts(unittest.TestCase):
         self.assertEqual(line[2:7], ["10.0", "60.0", "6.00", "floor 10.0", "2.50 [2.20–2.80]"])
 
 
+class Update(unittest.TestCase):
+    def test_a_kept_load_names_the_run_that_measured_it(self):
+        results = Results("Monday", [], {"send": Outcome(), "pull": Outcome(), "raft": Outcome()})
+        for day, repeated in ("Tuesday", "pull"), ("Friday", "start"):
+            earlier, results = results, Results(day, [])
+            results.keep_loads_of(earlier)
+            results.loads[repeated] = Outcome()
+        notes = [line for line in table.markdown(results).splitlines() if line.startswith("- ")]
+        self.assertEqual(notes, ["- `send`, `raft`: from the run of Monday", "- `pull`: from the run of Tuesday"])
+
+
 class WarmUp(unittest.TestCase):
     def turns_until_warm(self, compiling_percents):
         percents, spent = iter(compiling_percents), []
