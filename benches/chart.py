@@ -38,6 +38,8 @@ def bars(results: Results) -> Iterator[tuple[str, list[Bar]]]:
                 continue
             if outcome.failures and row.advantage:
                 raise Failure(f"the load {load.name!r} failed on {outcome.failures[0]}; repeat it with `run --update`")
+            if outcome.is_quick and row.advantage:
+                raise Failure(f"the load {load.name!r} ran with `--quick`; repeat it with `run --update`")
             found = []
             for store in STORES:
                 medians = [

@@ -91,7 +91,7 @@ class Lab:
         return max(2, full // QUICK_DIVISOR) if self.quick else full
 
     def run(self, load: Load) -> Outcome:
-        began, self.outcome, self._has_profile = time.monotonic(), Outcome(), False
+        began, self.outcome, self._has_profile = time.monotonic(), Outcome(is_quick=self.quick), False
         if load.apache != self._setup:
             self.close()
             self._setup = load.apache

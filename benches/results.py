@@ -35,6 +35,8 @@ class Outcome:
     samples: dict[str, list[Figures]] = field(default_factory=dict)
     failures: list[str] = field(default_factory=list)
     seconds: float = 0
+    # Measured with `--quick`, so the figures say nothing about the goals.
+    is_quick: bool = False
     # By store.
     profiles: dict[str, Profile] = field(default_factory=dict)
     # Apart from `failures`, because the measured figures stay valid.

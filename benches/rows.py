@@ -58,6 +58,8 @@ class Row:
         """Compares medians with the goal. An advantage must hold against every Apache release of the run."""
         if not self.goal(store):
             return ""
+        if outcome.is_quick:
+            return "not compared"
         median = statistics.median(outcome.values(store, self.figure))
         checks, beaten, is_complete = [], [], True
         if self.at_most:

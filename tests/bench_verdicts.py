@@ -47,6 +47,18 @@ class Verdicts(unittest.TestCase):
         with self.assertRaisesRegex(Failure, "'send' failed on B: did not start"):
             chart.svg(results)
 
+    def test_a_quick_run_leaves_no_verdict_and_no_chart(self):
+        def measure(lab):
+            for name, cost in {PERSISTENT: 10, "A": 700}.items():
+                lab.record(name, {"cpu_us": cost})
+
+        with mock.patch("benches.lab.log"):
+            outcome = Lab(Path(), Path(), Path(), Path, [], rounds=1, quick=True).run(Load("send", measure, []))
+        [line] = comparison_lines(ROW, outcome, ["A"])
+        self.assertEqual(line[-1], "not compared")
+        with self.assertRaisesRegex(Failure, "'send' ran with `--quick`"):
+            chart.svg(Results("", ["A"], {"send": outcome}))
+
     def test_rounds_without_apache_count_only_against_the_floor(self):
         costs = {PERSISTENT: [10, *range(20, 32)], FLOOR: [10] * 13, "A": [60]}
         samples = {name: [{"cpu_us": cost} for cost in values] for name, values in costs.items()}
