@@ -45,7 +45,7 @@ def bars(results: Results) -> Iterator[tuple[str, list[Bar]]]:
                 medians = [
                     statistics.median(values) for name in results.apache if (values := row.advantages(outcome, store, name))
                 ]
-                if medians and (goal := row.advantage_goal(store)):
+                if medians and len(medians) == len(results.apache) and (goal := row.advantage_goal(store)):
                     found.append(Bar(store, min(medians), goal))
             if found:
                 yield row.label.removesuffix("/message").removesuffix(" µs"), found

@@ -139,9 +139,11 @@ class Lab:
     def profile_turn(self, name: str, turn: Callable[[], object]) -> None:
         """With `--profile`, repeats a turn of rmq-lite under perf. That slows the server, so the turn's figures are discarded."""
         if self.wants_profiles and self._has_profile and name in STORES:
-            self._profile = self.outcome.profiles.setdefault(name, Profile())
+            profile = self._profile = self.outcome.profiles.setdefault(name, Profile())
             with self.attempt(f"the profile of {name}", self.outcome.profile_failures):
                 turn()
+                if not profile.samples:
+                    raise Failure("perf recorded no samples of the server")
             self._profile = None
 
     def profiled[T](self, server: Server, work: Callable[[], T]) -> T:

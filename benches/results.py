@@ -61,6 +61,8 @@ class Results:
         temporary.replace(path)
 
     def keep_loads_of(self, earlier: Results) -> None:
+        # Verdicts and the chart need every release that the kept loads were compared with.
+        self.apache = list(dict.fromkeys(earlier.apache + self.apache))
         for name, outcome in earlier.loads.items():
             self.loads[name] = replace(outcome, earlier_run=outcome.earlier_run or earlier.description)
 

@@ -76,6 +76,16 @@ class Update(unittest.TestCase):
         notes = [line for line in table.markdown(results).splitlines() if line.startswith("- ")]
         self.assertEqual(notes, ["- `send`, `raft`: from the run of Monday", "- `pull`: from the run of Tuesday"])
 
+    def test_fewer_apache_releases_change_no_kept_verdict_and_give_no_bar(self):
+        def outcome(**costs):
+            return Outcome({name: [{"cpu_us": cost}] for name, cost in {PERSISTENT: 10, **costs}.items()})
+
+        results = Results("Tuesday", ["A"])
+        results.keep_loads_of(Results("Monday", ["A", "B"], {"send": outcome(A=130, B=110)}))
+        results.loads["pull"] = outcome(A=200)
+        self.assertIn("| met only against A |", table.markdown(results))
+        self.assertEqual([label for label, _ in chart.bars(results)], ["Pipelined send, CPU"])
+
 
 class WarmUp(unittest.TestCase):
     def turns_until_warm(self, compiling_percents):
@@ -162,4 +172,5 @@ class Profiles(unittest.TestCase):
             lab.run(Load("unmarked", lambda lab: lab.alternate({PERSISTENT: lambda: work("unmarked")}), []))
         self.assertEqual(turns, [PERSISTENT, FLOOR, FLOOR, PERSISTENT, PERSISTENT, "unmarked", "unmarked"])
         self.assertEqual(sampled, [5])
+        self.assertEqual(outcome.profile_failures, ["the profile of persistent: perf recorded no samples of the server"])
         self.assertEqual(outcome.values(PERSISTENT, "turn"), [1, 4])
