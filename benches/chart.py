@@ -2,7 +2,6 @@
 
 import html
 import math
-import statistics
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -42,11 +41,9 @@ def bars(results: Results) -> Iterator[tuple[str, list[Bar]]]:
                 raise Failure(f"the load {load.name!r} ran with `--quick`; repeat it with `run --update`")
             found = []
             for store in STORES:
-                medians = [
-                    statistics.median(values) for name in results.apache if (values := row.advantages(outcome, store, name))
-                ]
-                if medians and len(medians) == len(results.apache) and (goal := row.advantage_goal(store)):
-                    found.append(Bar(store, min(medians), goal))
+                advantage = row.least_advantage(outcome, store, results.apache)
+                if advantage is not None and (goal := row.advantage_goal(store)):
+                    found.append(Bar(store, advantage, goal))
             if found:
                 yield row.label.removesuffix("/message").removesuffix(" µs"), found
 

@@ -39,6 +39,11 @@ class Row:
             ours = ours[: len(theirs)]
         return ratios(ours, theirs) if self.higher_is_better else ratios(theirs, ours)
 
+    def least_advantage(self, outcome: Outcome, server: str, apaches: list[str]) -> float | None:
+        """Returns the median advantage over the better Apache release, if all releases were measured."""
+        by_release = [self.advantages(outcome, server, apache) for apache in apaches]
+        return min(map(statistics.median, by_release)) if by_release and all(by_release) else None
+
     def reference_ratios(self, outcome: Outcome, store: str, reference: str) -> list[float]:
         return ratios(outcome.values(store, self.figure), outcome.values(reference, self.figure))
 

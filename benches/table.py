@@ -1,7 +1,6 @@
 """Formats results as Markdown: one table of comparisons, and one each for the growth suite and the profiles if they ran."""
 
 import collections
-import statistics
 from collections.abc import Iterable, Iterator
 
 from .profiler import PARTS
@@ -88,12 +87,11 @@ def growth_lines(row: GrowthRow, outcome: Outcome) -> Iterator[list[str]]:
 
 
 def profile_lines(row: Row, outcome: Outcome, apaches: list[str]) -> Iterator[list[str]]:
-    """A reference's advantage is that over the better Apache release. It is left out unless all releases were measured."""
-    advantages = []
-    for name in row.references:
-        by_release = [row.advantages(outcome, name, apache) for apache in apaches]
-        if by_release and all(by_release):
-            advantages.append(f"{name} {number(min(map(statistics.median, by_release)))}")
+    advantages = [
+        f"{name} {number(advantage)}"
+        for name in row.references
+        if (advantage := row.least_advantage(outcome, name, apaches)) is not None
+    ]
     for store in STORES:
         if (profile := outcome.profiles.get(store)) and (samples := profile.samples):
             largest = collections.Counter(profile.kernel_functions).most_common(FUNCTIONS_SHOWN)
