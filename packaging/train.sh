@@ -51,6 +51,8 @@ remoting_loads() {
     bench producer "$messages" --topic plain --connections 16 --in-flight 1 "$@"
     bench consumer "$messages" --topic plain "$@"
     bench latency "$few" --topic waiting --rate 4000 "$@"
+    # At this rate a message is delivered before it is acknowledged.
+    bench latency $((few / 4)) --topic waiting --rate 1000 "$@"
 }
 
 grpc_loads() {

@@ -27,6 +27,7 @@ use crate::ha::slave::Replica;
 use crate::lifecycle::Lifecycle;
 use crate::namesrv::unsupported::UnsupportedRequests;
 use crate::raft::Member;
+use crate::remoting::delivery::note_woken_consumer;
 pub use crate::store::persist;
 use crate::store::{self, MessageStore, PhysicalOffset, QueueOffset, StoreOptions};
 use crate::wire::body::topic::TopicConfig;
@@ -449,10 +450,13 @@ impl Broker {
         self.groups.on_change(move || saving.soon());
         let (hold, schedule, timers) = (self.hold.clone(), self.schedule.clone(), self.timers.clone());
         let (pop, lite) = (self.pop.clone(), self.lite.clone());
-        let compaction = self.compaction.clone();
+        let (compaction, ha) = (self.compaction.clone(), Arc::downgrade(&self.ha));
         self.store.on_arrival(Arc::new(move |arrivals| {
             compaction.arrived(arrivals);
-            hold.arrived(arrivals);
+            // The task that copies to a slave would run before the consumer's, so the producer would wait for nothing.
+            if hold.wake_for(arrivals) && ha.upgrade().is_some_and(|ha| !ha.has_had_slave()) {
+                note_woken_consumer();
+            }
             schedule.arrived(arrivals);
             timers.arrived(arrivals);
             pop.log.arrived(arrivals);

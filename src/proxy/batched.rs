@@ -15,6 +15,9 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop;
 
+use crate::clock::Clock;
+use crate::remoting::delivery::{DeliveryOrder, yield_to_consumer};
+
 /// Most bytes that wait for the socket. An idle connection keeps no buffer.
 const BATCH_BYTES_MAX: usize = 64 << 10;
 /// Room for the trailers behind a message.
@@ -44,13 +47,26 @@ pub(super) struct BatchedStream<S>(Arc<Mutex<Socket<S>>>);
 /// A connection whose writes reach the socket after each poll.
 pub(super) struct Batched<S, F> {
     pub(super) inner: F,
+    order: DeliveryOrder,
+    /// Whether the last poll left its responses unwritten, so that a consumer could go first.
+    has_yielded: bool,
     socket: Arc<Mutex<Socket<S>>>,
 }
 
 impl<S, F> Batched<S, F> {
-    pub(super) fn new(stream: S, connect: impl FnOnce(BatchedStream<S>) -> F) -> Self {
+    pub(super) fn new(stream: S, clock: Clock, connect: impl FnOnce(BatchedStream<S>) -> F) -> Self {
         let socket = Arc::new(Mutex::new(Socket { stream, batch: BytesMut::new() }));
-        Self { inner: connect(BatchedStream(socket.clone())), socket }
+        let inner = connect(BatchedStream(socket.clone()));
+        Self { inner, order: DeliveryOrder::new(clock), has_yielded: false, socket }
+    }
+}
+
+impl<S: AsyncWrite + Unpin, F> Batched<S, F> {
+    /// Writes what the socket takes now, even if the calls have used up the task's budget: the connection may be closed before
+    /// the next poll.
+    pub(super) fn poll_write(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let write = poll_fn(|context| self.socket.lock().poll_write_batch(context));
+        pin!(coop::unconstrained(write)).poll(context)
     }
 }
 
@@ -63,12 +79,19 @@ where
     type Output = io::Result<()>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let Self { inner, socket } = self.get_mut();
-        let ended = Pin::new(inner).poll(context);
-        // Many calls use up the task's budget, and the connection may be closed before the next poll. One that ends in order
-        // has shut its stream down, which writes everything.
-        let write = poll_fn(|context| socket.lock().poll_write_batch(context));
-        if let Poll::Ready(Err(error)) = pin!(coop::unconstrained(write)).poll(context)
+        let this = self.get_mut();
+        if std::mem::take(&mut this.has_yielded)
+            && let Poll::Ready(Err(error)) = this.poll_write(context)
+        {
+            return Poll::Ready(Err(error));
+        }
+        let (ended, consumer_goes_first) = this.order.watch(|| Pin::new(&mut this.inner).poll(context));
+        if consumer_goes_first && ended.is_pending() && pin!(yield_to_consumer()).poll(context).is_pending() {
+            this.has_yielded = true;
+            return Poll::Pending;
+        }
+        // A connection that ends in order has shut its stream down, which writes everything.
+        if let Poll::Ready(Err(error)) = this.poll_write(context)
             && ended.is_pending()
         {
             return Poll::Ready(Err(error));
@@ -137,6 +160,7 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
     use super::*;
+    use crate::remoting::delivery::note_woken_consumer;
 
     #[tokio::test]
     async fn flushed_pieces_leave_together_after_the_poll() {
@@ -147,7 +171,7 @@ mod tests {
             let _ = client.lock().read_buf(&mut bytes).now_or_never();
             bytes
         };
-        let mut connection = Batched::new(server, |mut stream| {
+        let mut connection = Batched::new(server, Clock::new(), |mut stream| {
             Box::pin(async move {
                 for piece in ["message", " and ", "trailers"] {
                     stream.write_all(piece.as_bytes()).await?;
@@ -169,7 +193,7 @@ mod tests {
         for shuts_down in [false, true] {
             let pieces: Vec<_> = (0_u8..).zip(sizes).map(|(byte, size)| vec![byte; size]).collect();
             let (expected, (server, mut client)) = (pieces.concat(), duplex(1_000));
-            tokio::spawn(Batched::new(server, |mut stream| {
+            tokio::spawn(Batched::new(server, Clock::new(), |mut stream| {
                 Box::pin(async move {
                     for piece in pieces {
                         stream.write_all(&piece).await?;
@@ -188,7 +212,7 @@ mod tests {
     #[tokio::test]
     async fn responses_leave_although_their_poll_has_used_up_the_budget() {
         let (server, mut client) = duplex(1_024);
-        let connection = Batched::new(server, |mut stream| {
+        let connection = Batched::new(server, Clock::new(), |mut stream| {
             Box::pin(async move {
                 stream.write_all(b"response").await?;
                 while coop::has_budget_remaining() {
@@ -203,10 +227,32 @@ mod tests {
         assert_eq!(read, "response");
     }
 
+    /// The connection wakes a consumer in every poll, and after a pause each time.
+    #[tokio::test(start_paused = true)]
+    async fn a_response_waits_for_a_consumer_only_until_the_next_poll() {
+        let (server, mut client) = duplex(1_024);
+        let mut responses = ["first", "second", "third"].into_iter();
+        let mut connection = Batched::new(server, Clock::new(), |mut stream| {
+            poll_fn(move |context| {
+                note_woken_consumer();
+                let response = responses.next().unwrap().as_bytes();
+                assert!(Pin::new(&mut stream).poll_write(context, response).is_ready());
+                Poll::<io::Result<()>>::Pending
+            })
+        });
+        for expected in ["", "first", "second"] {
+            assert!((&mut connection).now_or_never().is_none());
+            let mut arrived = Vec::new();
+            let _ = client.read_buf(&mut arrived).now_or_never();
+            assert_eq!(arrived, expected.as_bytes());
+            tokio::time::advance(std::time::Duration::from_millis(1)).await;
+        }
+    }
+
     #[tokio::test]
     async fn a_failed_write_ends_the_connection() {
         let (server, _) = duplex(1);
-        let connection = Batched::new(server, |mut stream| {
+        let connection = Batched::new(server, Clock::new(), |mut stream| {
             Box::pin(async move {
                 stream.write_all(b"response").await?;
                 pending::<io::Result<()>>().await

@@ -5,9 +5,11 @@
 //! another protocol is told what is served here.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -360,6 +362,7 @@ where
     let closed = life.token().child_token();
     let budget = FrameBudget::of_process();
     let unsent = Unsent::new(budget.clone(), closed.clone());
+    let clock = services.proxy.clock.clone();
     let shared =
         Arc::new(Connection { services, ends, budget, unsent: unsent.clone(), closing: closed.clone() });
     let service = service_fn(move |request: http::Request<Incoming>| {
@@ -371,7 +374,7 @@ where
         call.boxed()
     });
     // In a box, or the task of a connection would have room for it several times.
-    let mut connection = Batched::new(stream, |stream| {
+    let mut connection = Batched::new(stream, clock, |stream| {
         Repolled::new(WithCalls::new(|executor| {
             Box::pin(http2_settings(executor).serve_connection(TokioIo::new(stream), service))
         }))
@@ -380,6 +383,8 @@ where
         ended = &mut connection => return ended,
         () = closed.cancelled() => {}
     }
+    // The last poll may have left its responses unwritten for a consumer's sake.
+    let _ = poll_fn(|context| Poll::Ready(connection.poll_write(context))).await;
     if unsent.is_too_slow() {
         tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
     } else if life.token().is_cancelled() {

@@ -25,6 +25,7 @@ use tokio::net::TcpStream;
 
 use super::budget::Share;
 use super::burst::Burst;
+use super::delivery::{DeliveryOrder, yield_to_consumer};
 use super::foreign::{Foreign, Purpose};
 use super::forwarded::{self, Beginning};
 #[doc(hidden)] // the first release exported them here
@@ -218,6 +219,7 @@ impl<S: Service> Connection<S> {
         // Set once writing has failed. Requests that the peer sent before it went still count: consumers commit their
         // last offsets one way and close at once.
         let mut deaf = None;
+        let mut order = DeliveryOrder::new(self.clock.clone());
         loop {
             self.share.keep(self.read.len(), &self.peer).map_err(invalid)?;
             let event = poll_fn(|context| self.poll_next(context)).await?;
@@ -242,7 +244,11 @@ impl<S: Service> Connection<S> {
                 continue;
             }
             loop {
-                self.serve_frames()?;
+                let (served, consumer_goes_first) = order.watch(|| self.serve_frames());
+                served?;
+                if consumer_goes_first && self.wants_write() {
+                    yield_to_consumer().await;
+                }
                 // `poll_next` prefers reading, so a peer that never stops sending would hold up ready answers and our
                 // own requests if they were taken only there.
                 while !self.waiting.is_empty()

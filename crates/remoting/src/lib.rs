@@ -24,6 +24,8 @@ mod burst;
 pub mod client;
 mod coded_refusal;
 pub mod connection;
+#[doc(hidden)]
+pub mod delivery;
 mod foreign;
 #[doc(hidden)]
 pub mod forwarded;

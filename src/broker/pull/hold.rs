@@ -149,8 +149,13 @@ impl PullHold {
 
     /// Wakes the pulls that these messages are for.
     pub fn arrived(&self, arrivals: &[Arrival]) {
+        self.wake_for(arrivals);
+    }
+
+    /// Does the same, and says whether it woke any.
+    pub(crate) fn wake_for(&self, arrivals: &[Arrival]) -> bool {
         if self.held.load(Ordering::SeqCst) == 0 {
-            return;
+            return false;
         }
         let mut awake = Vec::new();
         let mut table = self.table.lock();
@@ -167,10 +172,12 @@ impl PullHold {
             }
         }
         drop(table);
+        let has_woken = !awake.is_empty();
         for wake in awake {
             // Fails if the request has ended meanwhile.
             let _ = wake.send(());
         }
+        has_woken
     }
 
     /// Wakes the longest waiting pop of a group in a topic, because messages became available to it without an arrival.

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::broker::tests::kit::{Kit, RawClient, refusal};
+use crate::remoting::delivery::DeliveryOrder;
 use crate::wire::command::Command;
 use crate::wire::message::MessageRecord;
 
@@ -42,6 +43,18 @@ fn pull_fields<'a>(offset: &'a str, flags: &'a str) -> [(&'static str, &'a str);
 fn bodies(answer: &Command) -> Vec<&str> {
     let records = MessageRecord::decode_all(&answer.body).map(|record| record.unwrap().body);
     records.map(|body| std::str::from_utf8(body).unwrap()).collect()
+}
+
+#[tokio::test]
+async fn only_a_send_that_wakes_a_consumer_lets_it_go_first() {
+    let (kit, _client) = start().await;
+    let goes_first = || DeliveryOrder::new(kit.clock.clone()).watch(|| kit.put("T", 0, &["one"], "")).1;
+    assert!(!goes_first());
+    let _pull = kit.broker.hold.hold("T", 0, QueueOffset(1), Arc::new(Filter::ALL));
+    assert!(goes_first());
+    let _pop = kit.broker.hold.hold_pop("T", "g", -1, Arc::new(Filter::ALL));
+    assert!(goes_first());
+    assert!(!goes_first(), "both are awake");
 }
 
 /// With `litePullMessageEnable` off, code 361 is refused and plain pulls are not.
