@@ -428,7 +428,8 @@ where
     for warning in settings.warnings.iter().chain(&settings.broker.missing_slaves(settings.slave.is_some())) {
         eprintln!("rmq-lite: {warning}");
     }
-    match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let built = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    match built.and_then(|runtime| crate::proxy::start_threads(&runtime, settings).map(|()| runtime)) {
         Ok(runtime) => {
             let code = runtime.block_on(body(settings.clone()));
             // A thread that still blocks must not keep the process alive.

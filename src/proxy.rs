@@ -53,6 +53,7 @@ mod status;
 mod telemetry;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod time;
 mod unfinished;
 mod unsent;
@@ -61,6 +62,8 @@ pub use handle::Handle;
 pub use intercept::REQUESTS;
 pub use port::serve;
 pub(crate) use port::serve_with;
+#[cfg(feature = "cli")]
+pub(crate) use threads::start_threads;
 
 /// The messages and the service, made from `proto/` when this program is built.
 #[allow(missing_docs, clippy::all, clippy::pedantic, reason = "this code is generated")]

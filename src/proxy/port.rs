@@ -45,7 +45,7 @@ use super::status::Failure;
 use super::unfinished::{Counted, PREFIX_BYTES};
 use super::unsent::{Answer, Unsent};
 use super::v2::messaging_service_server::MessagingServiceServer;
-use super::{Proxy, intercept};
+use super::{Proxy, intercept, threads};
 use crate::broker::Broker;
 use crate::descriptors::Place;
 use crate::lifecycle::Lifecycle;
@@ -248,13 +248,17 @@ pub(crate) fn serve_with(socket: TcpListener, proxy: Arc<Proxy>, tls: Option<Arc
                 Ok((stream, remote)) => {
                     let Some(place) = Place::take() else { continue };
                     let (caller, services, tls) = (proxy.clone(), services.clone(), tls.clone());
-                    proxy.life.spawn("gRPC connection", async move {
+                    let serve = move |stream| async move {
                         if let Err(problem) = connect(&caller, services, tls.as_deref(), stream, remote).await
                         {
                             tracing::debug!(%remote, %problem, "gRPC connection closed");
                         }
                         drop(place);
-                    });
+                    };
+                    let spawn = |stream| proxy.life.spawn("gRPC connection", serve(stream));
+                    if let Err(problem) = threads::hand_over(stream, spawn) {
+                        tracing::warn!(%remote, %problem, "cannot serve a gRPC connection");
+                    }
                 }
                 Err(problem) => {
                     tracing::warn!(%problem, "cannot accept gRPC connections, retrying");

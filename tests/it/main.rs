@@ -36,6 +36,8 @@ mod free_ports;
 mod fuzz_corpus;
 mod golden;
 mod grpc_limits;
+#[cfg(target_os = "linux")]
+mod grpc_threads;
 mod grpc_types;
 mod ha;
 mod ha_sim;

@@ -37,8 +37,13 @@ const TIME: prost_types::Timestamp = prost_types::Timestamp { seconds: 1_700_000
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-#[tokio::main]
-async fn main() -> Result<(), Failure> {
+fn main() -> Result<(), Failure> {
+    // As many threads as rmq-lite has for gRPC. More would make a call cost more.
+    let workers = std::thread::available_parallelism()?.get().div_ceil(2);
+    tokio::runtime::Builder::new_multi_thread().worker_threads(workers).enable_all().build()?.block_on(run())
+}
+
+async fn run() -> Result<(), Failure> {
     let mut arguments = std::env::args().skip(1).peekable();
     let mut floor = Floor::new();
     if arguments.next_if_eq("--store").is_some() {
