@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use digest::Digest as _;
 use md5::Md5;
+use tokio::sync::Semaphore;
 
 use super::checks;
 use super::status::Failure;
@@ -13,10 +14,14 @@ use super::time::timestamp;
 use super::v2::{self, Code, DigestType, Encoding, MessageType};
 use crate::broker::name::DLQ_PREFIX;
 use crate::joined::Joined;
+use crate::lifecycle::blocking;
 use crate::wire::message::{MessageRecord, for_each_property, property_name, sys_flag, upper_hex};
 
 /// Longest body that is decompressed for a client, in bytes.
 const UNPACKED_BYTES_MAX: usize = 4 << 20;
+/// Longest body that is decompressed or hashed while the thread's other connections wait.
+const INLINE_BYTES_MAX: usize = 64 << 10;
+const ASIDE_MAX: usize = 8;
 
 /// Makes a client's message of a record; `topic` is the one that the client knows, if the record is a retry. `None` when
 /// the record cannot be read.
@@ -83,7 +88,7 @@ pub(super) fn of_record(bytes: &Bytes, topic: Option<&str>) -> Option<v2::Messag
     }
     let (body, encoding) = whole_body(bytes, &record);
     system.body_encoding = encoding.into();
-    let checksum = upper_hex(&Md5::digest(&body));
+    let checksum = md5(&body);
     system.body_digest = Some(v2::Digest { r#type: DigestType::Md5.into(), checksum });
     message.topic =
         Some(v2::Resource { name: topic.unwrap_or(record.topic).to_owned(), ..v2::Resource::default() });
@@ -109,10 +114,28 @@ fn whole_body(bytes: &Bytes, record: &MessageRecord<'_>) -> (Bytes, Encoding) {
     if record.sys_flag & sys_flag::COMPRESSED == 0 {
         return (bytes.slice_ref(record.body), Encoding::Identity);
     }
-    match record.unpacked_body(UNPACKED_BYTES_MAX + 1) {
+    let mut unpacked = record.unpacked_body(INLINE_BYTES_MAX + 1);
+    if unpacked.len() > INLINE_BYTES_MAX {
+        unpacked = aside(|| record.unpacked_body(UNPACKED_BYTES_MAX + 1));
+    }
+    match unpacked {
         Cow::Owned(whole) if whole.len() <= UNPACKED_BYTES_MAX => (whole.into(), Encoding::Identity),
         // Another compression, which Java and Go recognize by its first bytes, or more than an answer may have.
         _ => (bytes.slice_ref(record.body), Encoding::Gzip),
+    }
+}
+
+fn md5(body: &[u8]) -> String {
+    upper_hex(&if body.len() > INLINE_BYTES_MAX { aside(|| Md5::digest(body)) } else { Md5::digest(body) })
+}
+
+/// Runs `work` while another thread takes over this one's other connections. Each large body takes a thread and memory, so
+/// beyond [`ASIDE_MAX`] at a time the connections wait.
+fn aside<T>(work: impl FnOnce() -> T) -> T {
+    static PLACES: Semaphore = Semaphore::const_new(ASIDE_MAX);
+    match PLACES.try_acquire() {
+        Ok(_place) => blocking(work),
+        Err(_) => work(),
     }
 }
 
@@ -120,7 +143,7 @@ fn whole_body(bytes: &Bytes, record: &MessageRecord<'_>) -> (Bytes, Encoding) {
 pub(super) fn check_digest(message: &v2::Message, digest: Option<&v2::Digest>) -> Result<(), Failure> {
     let Some(digest) = digest.filter(|digest| !digest.checksum.is_empty()) else { return Ok(()) };
     let is_right = match digest.r#type() {
-        DigestType::Md5 => digest.checksum.eq_ignore_ascii_case(&upper_hex(&Md5::digest(&message.body))),
+        DigestType::Md5 => digest.checksum.eq_ignore_ascii_case(&md5(&message.body)),
         DigestType::Crc32 => {
             // Clients write it with leading zeros, without, or in decimal digits.
             let crc = crc32fast::hash(&message.body);
@@ -143,10 +166,53 @@ fn host(address: SocketAddr) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read as _;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use flate2::Compression;
+    use flate2::read::ZlibEncoder;
+
+    use super::*;
+    use crate::broker::tests::kit::Kit;
+
+    /// Repeats `work`, without yielding, until another task has run.
+    async fn lets_others_run(work: impl Fn() + Send + 'static) -> bool {
+        let working = tokio::spawn(async move {
+            let has_run = Arc::new(AtomicBool::new(false));
+            let flag = has_run.clone();
+            tokio::spawn(async move { flag.store(true, Ordering::SeqCst) });
+            (0..2_000).any(|_| {
+                work();
+                has_run.load(Ordering::SeqCst)
+            })
+        });
+        working.await.unwrap()
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_large_body_holds_up_no_other_connection() {
+        let large = Bytes::from(vec![b'x'; 16 * INLINE_BYTES_MAX]);
+        let body = large.clone();
+        assert!(lets_others_run(move || assert_eq!(md5(&body).len(), 32)).await);
+
+        let mut packed = Vec::new();
+        ZlibEncoder::new(&large[..], Compression::fast()).read_to_end(&mut packed).unwrap();
+        let (packed, kit) = (Bytes::from(packed), Kit::start(&[]).await);
+        kit.put("T", 0, &["small"], "");
+        let stored = kit.records("T", 0, 1).await.remove(0);
+        let unpack = move || {
+            let mut record = MessageRecord::decode(&stored).unwrap();
+            (record.body, record.sys_flag) = (&packed, sys_flag::COMPRESSED);
+            assert!(whole_body(&packed, &record) == (large.clone(), Encoding::Identity));
+        };
+        assert!(lets_others_run(unpack).await);
+    }
+
     #[test]
     fn a_host_has_no_port_and_no_ipv6_mapping() {
         let hosts = ["10.0.255.7:1", "[::ffff:10.0.255.7]:1", "[2001:db8::7]:1"];
-        let hosts = hosts.map(|address| super::host(address.parse().unwrap()));
+        let hosts = hosts.map(|address| host(address.parse().unwrap()));
         assert_eq!(hosts, ["10.0.255.7", "10.0.255.7", "2001:db8::7"]);
     }
 }

@@ -71,17 +71,26 @@ async fn a_receive_gets_the_sends_of_both_protocols() {
         };
         producer.send(message("orders", "first", "first")).await.unwrap();
         assert_eq!(receive().await, ["first"], "{flags:?}");
+        // A connection starts its calls in order, so the receive is waiting when this call has ended.
+        let until_waiting = async || drop(consumer.send(message("other", "id", "body")).await.unwrap());
         for round in 0..10 {
             let body = format!("gRPC {round}");
-            let (received, sent) =
-                tokio::join!(receive(), producer.send(message("orders", &format!("id{round}"), &body)));
-            sent.unwrap();
-            assert_eq!(received, [body], "{flags:?}");
+            let send = async {
+                until_waiting().await;
+                producer.send(message("orders", &format!("id{round}"), &body)).await.unwrap();
+            };
+            assert_eq!(tokio::join!(receive(), send).0, [body], "{flags:?}");
 
             let body = format!("remoting {round}");
-            let send = send_request("orders", 0, "").with_body(body.clone());
-            let (received, sent) = tokio::join!(receive(), remoting.call(send, LIMIT));
-            assert_eq!((received, sent.unwrap().code), (vec![body], 0), "{flags:?}");
+            let send = async {
+                until_waiting().await;
+                remoting
+                    .call(send_request("orders", 0, "").with_body(body.clone()), LIMIT)
+                    .await
+                    .unwrap()
+                    .code
+            };
+            assert_eq!(tokio::join!(receive(), send), (vec![body], 0), "{flags:?}");
         }
         // The clients must go on answering while the server closes their connections.
         let (code, _, log) = tokio::task::spawn_blocking(|| server.terminate()).await.unwrap();

@@ -1,8 +1,8 @@
 //! Decides who hears of a message first: the consumer that waits for it, or its producer.
 //!
-//! A send wakes the consumer's task, which Tokio runs next on the same thread. Writing the producer's response before that
-//! delays the message by a system call that has to wake a process. Writing it afterwards delays the producer instead, so only a
-//! connection that sends now and then lets the consumer go first.
+//! A send wakes the consumer's task. If both share a runtime, Tokio runs it next on the same thread. Writing the producer's
+//! response before that delays the message by a system call that has to wake a process. Writing it afterwards delays the
+//! producer instead, so only a connection that sends now and then lets the consumer go first (ADR 24).
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -11,7 +11,8 @@ use std::task::Waker;
 
 use rmq_lite_system::clock::Clock;
 
-/// A consumer goes first if the producer's connection has woken none for this long. It is about ten times the producer's delay.
+/// A consumer goes first if the producer's connection has woken none for this long. It is about ten times what a small
+/// message delays the producer.
 const PAUSE_NS_MIN: u64 = 500_000;
 
 thread_local! {
@@ -56,7 +57,8 @@ impl DeliveryOrder {
     }
 }
 
-/// Lets the next connection on this thread run. It waits for no particular task, so a stuck consumer cannot hold up a producer.
+/// Lets the next connection on this thread run. It waits for no particular task, so a consumer that does not read cannot hold
+/// up a producer.
 pub async fn yield_to_consumer() {
     let mut yielded = pin!(tokio::task::yield_now());
     poll_fn(|context| {

@@ -152,7 +152,7 @@ impl PullHold {
         self.wake_for(arrivals);
     }
 
-    /// Does the same, and says whether it woke any.
+    /// Wakes the pulls and pops that these messages are for, and says whether there were any.
     pub(crate) fn wake_for(&self, arrivals: &[Arrival]) -> bool {
         if self.held.load(Ordering::SeqCst) == 0 {
             return false;
