@@ -1,4 +1,4 @@
-//! Decides who hears of a message first: the consumer that waits for it, or its producer.
+//! Decides whether a message's delivery or its acknowledgement is written first.
 //!
 //! A send wakes the consumer's task. If both share a runtime, Tokio runs it next on the same thread. Writing the producer's
 //! response before that delays the message by a system call that has to wake a process. Writing it afterwards delays the
