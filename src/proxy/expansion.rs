@@ -1,7 +1,8 @@
 //! Bounds the memory and CPU time that calls take beyond what their clients sent.
 //!
 //! Gzip expands a thousandfold, and an empty element of two bytes decodes into a struct. Each call has its own limits;
-//! a [`MemoryBudget`] bounds all calls together, and large inflations run one at a time outside the network threads.
+//! a [`MemoryBudget`] bounds all calls together, and large inflations run one at a time outside the network threads. Large
+//! bodies that are delivered or hashed leave those threads through [`aside`].
 
 use std::io::Read as _;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use flate2::read::GzDecoder;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
-use crate::lifecycle::spawn_blocking;
+use crate::lifecycle::{blocking, spawn_blocking};
 
 /// Size of each budget, in bytes.
 const BUDGET_BYTES: usize = 64 << 20;
@@ -19,8 +20,9 @@ const FREE_BYTES: usize = 4 << 10;
 const FREE_FACTOR: usize = 8;
 /// Memory that one decoded element of a repeated field takes beside its text, roughly.
 pub(super) const ELEMENT_BYTES: usize = 128;
-/// Bytes that one call inflates on a network thread.
-const INLINE_BYTES_MAX: usize = 64 << 10;
+/// Most bytes that are inflated or hashed while a network thread's other connections wait.
+pub(super) const INLINE_BYTES_MAX: usize = 64 << 10;
+const ASIDE_MAX: usize = 8;
 
 /// Memory that many calls or clients share.
 pub(super) struct MemoryBudget {
@@ -100,6 +102,16 @@ impl Inflater {
             gunzip(&packed, bytes_max)
         });
         inflating.await.unwrap_or(Err(InflateError::Corrupt))
+    }
+}
+
+/// Runs `work` while another thread takes over this one's other connections. Each large body takes a thread and memory, so
+/// beyond [`ASIDE_MAX`] at a time the connections wait.
+pub(super) fn aside<T>(work: impl FnOnce() -> T) -> T {
+    static PLACES: Semaphore = Semaphore::const_new(ASIDE_MAX);
+    match PLACES.try_acquire() {
+        Ok(_place) => blocking(work),
+        Err(_) => work(),
     }
 }
 

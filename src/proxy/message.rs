@@ -6,22 +6,18 @@ use std::net::{IpAddr, SocketAddr};
 use bytes::Bytes;
 use digest::Digest as _;
 use md5::Md5;
-use tokio::sync::Semaphore;
 
 use super::checks;
+use super::expansion::{INLINE_BYTES_MAX, aside};
 use super::status::Failure;
 use super::time::timestamp;
 use super::v2::{self, Code, DigestType, Encoding, MessageType};
 use crate::broker::name::DLQ_PREFIX;
 use crate::joined::Joined;
-use crate::lifecycle::blocking;
 use crate::wire::message::{MessageRecord, for_each_property, property_name, sys_flag, upper_hex};
 
 /// Longest body that is decompressed for a client, in bytes.
 const UNPACKED_BYTES_MAX: usize = 4 << 20;
-/// Longest body that is decompressed or hashed while the thread's other connections wait.
-const INLINE_BYTES_MAX: usize = 64 << 10;
-const ASIDE_MAX: usize = 8;
 
 /// Makes a client's message of a record; `topic` is the one that the client knows, if the record is a retry. `None` when
 /// the record cannot be read.
@@ -127,16 +123,6 @@ fn whole_body(bytes: &Bytes, record: &MessageRecord<'_>) -> (Bytes, Encoding) {
 
 fn md5(body: &[u8]) -> String {
     upper_hex(&if body.len() > INLINE_BYTES_MAX { aside(|| Md5::digest(body)) } else { Md5::digest(body) })
-}
-
-/// Runs `work` while another thread takes over this one's other connections. Each large body takes a thread and memory, so
-/// beyond [`ASIDE_MAX`] at a time the connections wait.
-fn aside<T>(work: impl FnOnce() -> T) -> T {
-    static PLACES: Semaphore = Semaphore::const_new(ASIDE_MAX);
-    match PLACES.try_acquire() {
-        Ok(_place) => blocking(work),
-        Err(_) => work(),
-    }
 }
 
 /// Refuses a body that does not have the digest that came with it. Apache stores it unseen.
