@@ -524,6 +524,7 @@ impl Broker {
     pub async fn stop(&self, life: &Lifecycle) {
         self.stopping.store(true, Ordering::SeqCst);
         self.events.stopping(self.clock.now_ms());
+        self.consumers.wake_listeners();
         Registration::farewell(self, life).await;
         if let Some(member) = self.member() {
             self.leave_group(member).await;
@@ -535,6 +536,7 @@ impl Broker {
     pub fn abort(&self) {
         self.stopping.store(true, Ordering::SeqCst);
         self.events.stopping(self.clock.now_ms());
+        self.consumers.wake_listeners();
         self.hold.wake_all();
     }
 

@@ -5,6 +5,7 @@
 //! stops. It then reads once more, with the expression that its group has by then; one that filters by SQL92 keeps
 //! waiting while no new message matches. Mirrors `PullMessageProcessor` and `DefaultPullMessageResultHandler`.
 
+mod expression;
 pub mod hold;
 pub(super) mod lite;
 
@@ -47,9 +48,6 @@ mod sys_flag {
 const BATCH_MAX: i32 = 1024;
 /// A held pull never waits longer, whatever it asks for.
 const SUSPEND_MS_MAX: i64 = 600_000;
-/// How long a pull waits for the heartbeat that brings its expression. After that the known one is used: the version
-/// changes whenever queues are reassigned, the expression hardly ever, and the next heartbeat can be 30 s away.
-const HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
 
 /// PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361).
 pub(super) fn pull_message(broker: &Arc<Broker>, call: Call<PullMessageRequestHeader>) -> Outcome {
@@ -58,51 +56,16 @@ pub(super) fn pull_message(broker: &Arc<Broker>, call: Call<PullMessageRequestHe
     })
 }
 
-/// Says whether a known SQL92 subscription is older than the one with which a client pulls.
-///
-/// The version changes whenever the client's queues do, and its pulls often come before the heartbeat with the new
-/// version. The reference refuses them until that heartbeat, which may take 30 s.
-fn is_older(known_kind: &str, known_version: i64, header: &PullMessageRequestHeader) -> bool {
-    header.expression_type.as_deref().is_some_and(|kind| !is_tag(kind))
-        && !is_tag(known_kind)
-        && known_version < header.sub_version
-}
-
-fn awaits_heartbeat(broker: &Broker, header: &PullMessageRequestHeader) -> bool {
-    let is_older = broker.consumers.with_subscription(&header.consumer_group, &header.topic, |known, _| {
-        is_older(&known.data.expression_type, known.data.sub_version, header)
-    });
-    is_older.unwrap_or(false)
-}
-
-fn pull_after_heartbeat(broker: &Arc<Broker>, mut call: Call<PullMessageRequestHeader>) -> Outcome {
+fn pull_with_newer_expression(broker: &Arc<Broker>, mut call: Call<PullMessageRequestHeader>) -> Outcome {
     let broker = broker.clone();
-    // Detached as in `hold`. The filter comes from the heartbeat, so the pull's own expression is dropped.
+    // Detached as in `hold`. The filter comes from the group, so the pull's own expression is dropped.
     let header = &mut call.header;
     (header.consumer_group, header.topic) = (detached(&header.consumer_group), detached(&header.topic));
     (header.subscription, header.proxy_froward_client_id) = (None, None);
     header.expression_type = header.expression_type.as_ref().map(detached);
     (call.body, call.remark) = (Bytes::new(), None);
     Outcome::later(async move {
-        let time_over = broker.clock.sleep(HEARTBEAT_WAIT);
-        tokio::pin!(time_over);
-        loop {
-            let heard = broker.consumers.heard();
-            tokio::pin!(heard);
-            // From here on no heartbeat is missed.
-            heard.as_mut().enable();
-            if !awaits_heartbeat(&broker, &call.header) {
-                break;
-            }
-            tokio::select! {
-                () = heard => {}
-                () = &mut time_over => {
-                    let (group, topic) = (&call.header.consumer_group, &call.header.topic);
-                    tracing::debug!(%group, %topic, "serving a pull with an outdated subscription");
-                    break;
-                }
-            }
-        }
+        expression::learn(&broker, &call).await;
         match start(&broker, call, false)? {
             Outcome::Now(answer) => answer,
             Outcome::Later(answer) => answer.await,
@@ -136,7 +99,7 @@ struct Pull {
     peer: u64,
 }
 
-/// Serves a pull; a `patient` one waits for the heartbeat that brings its expression.
+/// Serves a pull; a `patient` one waits until the broker knows its expression.
 fn start(
     broker: &Arc<Broker>,
     call: Call<PullMessageRequestHeader>,
@@ -145,7 +108,7 @@ fn start(
     let guard = broker.topics.guard();
     let known = broker.topics.find(&call.header.topic, &guard);
     let Some(pull) = check(broker, &call, known, patient)? else {
-        return Ok(pull_after_heartbeat(broker, call));
+        return Ok(pull_with_newer_expression(broker, call));
     };
     let header = &call.header;
     let slot = known.and_then(|topic| topic.queue(pull.queue_id));
@@ -265,7 +228,7 @@ impl GroupFacts {
 }
 
 /// Checks a pull; `known` is its topic, if it was found without counting a reference. Returns `None` when the pull has
-/// to wait for a heartbeat, see [`filter_of`].
+/// to wait for its expression, see [`filter_of`].
 fn check(
     broker: &Arc<Broker>,
     call: &Call<PullMessageRequestHeader>,
@@ -381,7 +344,7 @@ fn differing_tags(known: &Subscription, own: Option<&str>) -> ByteString {
     own.filter(|own| *own != known.data.sub_string).map_or_else(ByteString::new, expression_text)
 }
 
-/// Returns the filter; `None` when a `patient` pull has a newer SQL92 subscription than the last heartbeat.
+/// Returns the filter; `None` when a `patient` pull has a newer subscription than its group, and either is SQL92.
 fn filter_of(
     broker: &Broker,
     call: &Call<PullMessageRequestHeader>,
@@ -401,10 +364,10 @@ fn filter_of(
     let look = |known: &Subscription, message_model, own: Option<&str>| {
         let of_tags = is_tag(&known.data.expression_type);
         let kind = if of_tags { String::new() } else { known.data.expression_type.clone() };
-        let is_stale = of_tags && known.data.sub_version < header.sub_version;
-        let texts = if is_stale {
+        let texts = if known.data.sub_version < header.sub_version {
             // Only the client filters then.
-            (expression_text(own.unwrap_or(&known.data.sub_string)), ByteString::new())
+            let group_tags = if of_tags { known.data.sub_string.as_str() } else { "" };
+            (expression_text(own.unwrap_or(group_tags)), ByteString::new())
         } else {
             (expression_text(&known.data.sub_string), differing_tags(known, own))
         };
@@ -426,14 +389,21 @@ fn filter_of(
         return Err(Refusal::new(response::NO_PERMISSION, remark));
     }
     refuse_unserved(broker, &kind)?;
-    if sub_version < header.sub_version && is_tag(&kind) {
-        // The client's subscription is newer than its last heartbeat. Apache refuses such pulls until the next
-        // heartbeat, up to 30 s; sending everything instead loses nothing, because the client filters again.
-        let filter = Arc::new(Filter::ALL);
-        return Ok(Some(PullFilter { filter, expression, client_tags, follows_group: false }));
-    }
-    if patient && is_older(&kind, sub_version, header) {
-        return Ok(None);
+    // The client's subscription is newer than its last heartbeat. Apache refuses such pulls until the next one, up to 30 s.
+    if sub_version < header.sub_version {
+        let by_tags = header.expression_type.as_deref().is_none_or(is_tag);
+        if patient && !(by_tags && is_tag(&kind)) {
+            return Ok(None);
+        }
+        if by_tags {
+            // Sending everything loses nothing, because clients filter by tags again.
+            let filter = Arc::new(Filter::ALL);
+            return Ok(Some(PullFilter { filter, expression, client_tags, follows_group: false }));
+        }
+        return Err(Refusal::new(
+            response::SUBSCRIPTION_NOT_LATEST,
+            "the consumer's subscription not latest",
+        ));
     }
     let filter = filter.map_err(|cause| {
         let remark =

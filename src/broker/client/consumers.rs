@@ -2,7 +2,7 @@
 //! `ConsumerGroupInfo`.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use compact_str::CompactString;
 use parking_lot::{Mutex, RwLock};
@@ -33,6 +33,24 @@ pub struct Subscription {
     pub data: SubscriptionData,
     /// Its compiled filter, or why there is none: a bad expression fails the pull, not the heartbeat.
     pub filter: Result<Arc<Filter>, FilterError>,
+}
+
+impl Subscription {
+    /// Returns the subscription that a group has after a member has sent `data`, and whether `former` had another filter.
+    fn updated(former: Option<&Self>, data: &SubscriptionData) -> (Self, bool) {
+        if let Some(current) = former.filter(|former| former.data.sub_version >= data.sub_version) {
+            return (current.clone(), false);
+        }
+        // The version changes whenever queues are reassigned, the expression hardly ever.
+        let same = former.filter(|former| {
+            former.data.sub_string == data.sub_string && former.data.expression_type == data.expression_type
+        });
+        let filter = same.map_or_else(
+            || Filter::compile(&data.expression_type, &data.sub_string).map(Arc::new),
+            |former| former.filter.clone(),
+        );
+        (Self { filter, data: data.clone() }, same.is_none() && former.is_some())
+    }
 }
 
 /// The online side of one consumer group.
@@ -163,14 +181,20 @@ impl ConsumerGroup {
 pub struct Consumers {
     groups: RwLock<GroupIndex<ConsumerGroup>>,
     heartbeats: Notify,
+    /// By connection, the lock that is held while the broker asks a client for its subscriptions.
+    asking: Mutex<HashMap<u64, Weak<tokio::sync::Mutex<()>>>>,
     /// Groups whose last member has left, as they were before, the latest last.
     former: Mutex<VecDeque<(String, Arc<ConsumerGroup>)>>,
 }
 
 impl Consumers {
-    /// Resolves after the next heartbeat of any group.
+    /// Resolves after the next heartbeat of any group, [`Self::resubscribe`] or [`Self::wake_listeners`].
     pub(crate) fn heard(&self) -> Notified<'_> {
         self.heartbeats.notified()
+    }
+
+    pub(in crate::broker) fn wake_listeners(&self) {
+        self.heartbeats.notify_waiters();
     }
 
     /// Returns a copy of an online group.
@@ -335,22 +359,10 @@ impl Consumers {
             // Apache notifies the members only of new topics; a 4.x client that changes an expression then waits up
             // to 20 s for its next rebalance.
             changed |= former.is_none_or(|former| former.data.sub_string != data.sub_string);
-            let current = former.filter(|former| former.data.sub_version >= data.sub_version);
-            let subscription = current.cloned().unwrap_or_else(|| {
-                // The version changes whenever queues are reassigned, the expression hardly ever.
-                let same = former.filter(|former| {
-                    former.data.sub_string == data.sub_string
-                        && former.data.expression_type == data.expression_type
-                });
-                let filter = same.map_or_else(
-                    || Filter::compile(&data.expression_type, &data.sub_string).map(Arc::new),
-                    |former| former.filter.clone(),
-                );
-                if same.is_none() && former.is_some() {
-                    refiltered_topics.push(data.topic.clone());
-                }
-                Subscription { filter, data: data.clone() }
-            });
+            let (subscription, refiltered) = Subscription::updated(former, &data);
+            if refiltered {
+                refiltered_topics.push(data.topic.clone());
+            }
             group.subscriptions.insert(data.topic, subscription);
         }
         let changed = changed | before.keys().any(|topic| !group.subscriptions.contains_key(topic));
@@ -360,6 +372,34 @@ impl Consumers {
         drop(groups);
         self.heartbeats.notify_waiters();
         HeartbeatEffect { joined, changed, refiltered_topics }
+    }
+
+    /// Returns the lock that lets one pull at a time ask the client at a connection for its subscriptions.
+    pub(in crate::broker) fn asking(&self, peer: u64) -> Arc<tokio::sync::Mutex<()>> {
+        let mut all = self.asking.lock();
+        all.get(&peer).and_then(Weak::upgrade).unwrap_or_else(|| {
+            all.retain(|_, lock| lock.strong_count() > 0);
+            let lock = Arc::default();
+            all.insert(peer, Arc::downgrade(&lock));
+            lock
+        })
+    }
+
+    /// Updates one subscription of a group with what a client has reported between two heartbeats. Says whether the filter
+    /// has changed.
+    pub(in crate::broker) fn resubscribe(&self, group: &str, peer: u64, data: &SubscriptionData) -> bool {
+        let mut groups = self.groups.write();
+        let Some(group) = groups.by_name.get_mut(group) else { return false };
+        let Some(known) = group.subscriptions.get_mut(&data.topic) else { return false };
+        let refiltered;
+        (*known, refiltered) = Subscription::updated(Some(known), data);
+        if refiltered {
+            group.filters = sorted_filters(&group.subscriptions);
+            group.tags.update(peer, data);
+        }
+        drop(groups);
+        self.heartbeats.notify_waiters();
+        refiltered
     }
 
     /// Removes a connection from one group; returns its client id and the remaining members.

@@ -17,14 +17,26 @@ type ByTopic = BTreeMap<String, String>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberTags(BTreeMap<u64, Arc<ByTopic>>);
 
+fn selects_tags(subscription: &SubscriptionData) -> bool {
+    is_tag(&subscription.expression_type) && !matches!(subscription.sub_string.trim(), "" | "*")
+}
+
 impl MemberTags {
     pub(super) fn set(&mut self, peer: u64, subscriptions: &[SubscriptionData]) {
-        let filtered = subscriptions
-            .iter()
-            .filter(|it| is_tag(&it.expression_type) && !matches!(it.sub_string.trim(), "" | "*"));
+        let filtered = subscriptions.iter().filter(|it| selects_tags(it));
         let own: ByTopic = filtered.map(|it| (it.topic.clone(), it.sub_string.clone())).collect_tree();
         let shared = self.0.values().next().filter(|first| ***first == own).cloned();
         self.0.insert(peer, shared.unwrap_or_else(|| Arc::new(own)));
+    }
+
+    /// Changes a member's expression for one topic.
+    pub(super) fn update(&mut self, peer: u64, subscription: &SubscriptionData) {
+        let Some(own) = self.0.get_mut(&peer).map(Arc::make_mut) else { return };
+        if selects_tags(subscription) {
+            own.insert(subscription.topic.clone(), subscription.sub_string.clone());
+        } else {
+            own.remove(&subscription.topic);
+        }
     }
 
     pub(super) fn remove(&mut self, peer: u64) {

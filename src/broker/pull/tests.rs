@@ -6,6 +6,7 @@ use crate::remoting::delivery::DeliveryOrder;
 use crate::wire::command::Command;
 use crate::wire::message::MessageRecord;
 
+mod newer;
 mod stop;
 
 fn heartbeat(expression: &str, version: i64) -> String {
@@ -172,23 +173,6 @@ async fn refuses_bad_expressions() {
     let answer = client.call(request::CHECK_CLIENT_CONFIG, &[], check("SQL92", "n > 1")).await;
     let remark = "The broker does not support consumer to filter message by SQL92";
     assert_eq!(refusal(&answer), (response::SYSTEM_ERROR, remark));
-}
-
-/// A pull with a newer subscription than the last heartbeat waits for the next one instead of using the old expression.
-#[tokio::test]
-async fn waits_for_the_heartbeat_with_its_expression() {
-    let (kit, mut client) = start().await;
-    let mut other = kit.client().await;
-    kit.put("T", 0, &["six"], "n\u{1}6\u{2}");
-    kit.put("T", 0, &["seven"], "n\u{1}7\u{2}");
-    client.call(request::HEART_BEAT, &[], heartbeat("n = 6", 0)).await;
-    let opaque = pull(&mut client, "0", "0", &[]).await;
-    other.call(request::HEART_BEAT, &[], heartbeat("n = 7", 1)).await;
-    assert_eq!(bodies(&client.answer(opaque).await), ["seven"]);
-    let opaque = pull(&mut client, "0", "0", &[("subVersion", "2")]).await;
-    client.call(request::GET_MAX_OFFSET, &[("topic", "T"), ("queueId", "0")], "").await;
-    kit.clock.travel(std::time::Duration::from_secs(1));
-    assert_eq!(bodies(&client.answer(opaque).await), ["seven"], "the known expression serves in the end");
 }
 
 /// A new expression applies at once, even to a held pull, which reads again the messages that it had skipped.

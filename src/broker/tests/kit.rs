@@ -367,10 +367,10 @@ impl RawClient {
     /// Returns the answer to the request of this number.
     pub(crate) async fn answer(&mut self, opaque: i32) -> Command {
         loop {
-            let command = self.frame().await;
-            if command.is_response() && command.opaque == opaque {
-                return command;
+            if let Some(at) = self.asked.iter().position(|it| it.is_response() && it.opaque == opaque) {
+                return self.asked.remove(at);
             }
+            let command = self.frame().await;
             self.asked.push(command);
         }
     }

@@ -1,6 +1,7 @@
 package rmqlite;
 
 import java.util.Map;
+import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.common.TopicConfig;
@@ -73,6 +74,22 @@ final class Admin {
         }
         awaitRoute(topic);
         return topic;
+    }
+
+    /**
+     * Waits until the broker knows a running consumer's subscription to a topic; null stands for none. A client skips the
+     * heartbeat that would tell it while it is sending another, so {@code announce} is repeated.
+     */
+    void awaitSubscription(String group, String topic, String expression, Announcement announce) {
+        Until.holds("the broker knows the subscription " + expression, ClientTest.SOON, () -> {
+            announce.send();
+            var known = api.examineConsumerConnectionInfo(group).getSubscriptionTable().get(topic);
+            return Objects.equals(expression, known == null ? null : known.getSubString());
+        });
+    }
+
+    interface Announcement {
+        void send() throws Exception;
     }
 
     void awaitRoute(String topic) {

@@ -128,6 +128,7 @@ class BuiltInMqadminTest extends ClientTest {
         consumer.subscribe("orders", "new || old");
         Received received = new Received(consumer);
         consumer.start();
+        Admin.of(server).awaitSubscription("billing", "orders", "new || old", () -> consumer.subscribe("orders", "new || old"));
         Until.holds("all is consumed", SOON, () -> received.bodies().size() == 3);
         received.awaitCommitted(server, "orders");
 

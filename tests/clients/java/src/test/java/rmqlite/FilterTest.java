@@ -5,14 +5,17 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
+import java.lang.reflect.Field;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
+import java.util.concurrent.locks.Lock;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
@@ -178,15 +181,54 @@ class FilterTest extends ClientTest {
         send(producer, topic, "1", "first");
         send(producer, topic, "2", "unwanted");
         received.awaitAll(List.of("first"), SOON);
-        consumer.subscribe(topic, MessageSelector.bySql("n = 2"));
+        Admin.of(server).awaitSubscription(group, topic, "n = 2", () -> consumer.subscribe(topic, MessageSelector.bySql("n = 2")));
         send(producer, topic, "1", "unwanted now");
         send(producer, topic, "2", "second");
         received.awaitAll(List.of("second"), SOON);
         assertTrue(!received.bodies().contains("unwanted now"), received.bodies().toString());
     }
 
+    /** A consumer's pulls follow its new subscription even if it has skipped the heartbeat that announces it. */
+    @Test
+    void expressionCanBeChangedWithoutAHeartbeat() throws Exception {
+        assumeFalse(server.isApache(), "Apache rejects these pulls until the next heartbeat");
+        String topic = Admin.of(server).createTopic(server, Names.unique("unannounced"), 1);
+        DefaultMQProducer producer = producer(server);
+        send(producer, topic, "1", "unwanted");
+        send(producer, topic, "2", "wanted");
+        List<Received> consumers = List.of(
+            resubscribedSilently(topic, MessageSelector.bySql("n = 1"), MessageSelector.bySql("n = 2")),
+            resubscribedSilently(topic, MessageSelector.byTag("1"), MessageSelector.bySql("n = 2")),
+            resubscribedSilently(topic, MessageSelector.bySql("n = 1"), MessageSelector.byTag("2")));
+        for (Received received : consumers) {
+            received.awaitAll(List.of("wanted"), SOON);
+            received.awaitCommitted(server, topic);
+            assertEquals(List.of("wanted"), received.bodies());
+        }
+    }
+
+    /** Starts a consumer that changes its subscription before its first pull, while it seems to be sending a heartbeat. */
+    private Received resubscribedSilently(String topic, MessageSelector before, MessageSelector after) throws Exception {
+        DefaultMQPushConsumer consumer = patientConsumer(Names.unique("g"));
+        consumer.subscribe(topic, before);
+        Received received = new Received(consumer);
+        consumer.suspend();
+        consumer.start();
+        Admin.of(server).awaitSubscription(consumer.getConsumerGroup(), topic, before.getExpression(), () -> consumer.subscribe(topic, before));
+        Field field = MQClientInstance.class.getDeclaredField("lockHeartbeat");
+        field.setAccessible(true);
+        Lock heartbeat = (Lock) field.get(consumer.getDefaultMQPushConsumerImpl().getmQClientFactory());
+        // The lock is reentrant, so another thread has to take it. It keeps it for good.
+        Thread.ofPlatform().start(heartbeat::lock).join();
+        long announcedMs = System.currentTimeMillis();
+        Until.holds("a subscription gets a newer version", SOON, () -> System.currentTimeMillis() > announcedMs);
+        consumer.subscribe(topic, after);
+        consumer.resume();
+        return received;
+    }
+
     private static void send(DefaultMQProducer producer, String topic, String number, String body) throws Exception {
-        Message message = message(topic, body);
+        Message message = message(topic, number, body);
         message.putUserProperty("n", number);
         producer.send(message);
     }

@@ -212,6 +212,7 @@ class MqadminTest extends ClientTest {
         consumer.subscribe(topic, "*");
         Received received = new Received(consumer);
         consumer.start();
+        Admin.of(server).awaitSubscription(group, topic, "*", () -> consumer.subscribe(topic, "*"));
         received.awaitAll(List.of("m"), SOON);
         received.awaitCommitted(server, topic);
         String client = Pattern.quote(received.consumer.buildMQClientId());

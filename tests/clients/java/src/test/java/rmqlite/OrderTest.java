@@ -171,7 +171,8 @@ class OrderTest extends ClientTest {
         awaitTaken(sent, 30);
         first.unsubscribe(topic);
         // A client says so with its next heartbeat, and every 30 s it sends one.
-        first.getDefaultMQPushConsumerImpl().getmQClientFactory().sendHeartbeatToAllBrokerWithLock();
+        Admin.of(server).awaitSubscription(group, topic, null,
+            first.getDefaultMQPushConsumerImpl().getmQClientFactory()::sendHeartbeatToAllBrokerWithLock);
         // Its name gives it the queue, whoever else is in the group.
         DefaultMQPushConsumer heir = newPushConsumer(server, group);
         heir.setInstanceName("0" + Names.unique("heir"));

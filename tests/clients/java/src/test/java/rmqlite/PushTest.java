@@ -258,10 +258,11 @@ class PushTest extends ClientTest {
         String first = Admin.of(server).createTopic(server, Names.unique("first"), 2);
         String second = Admin.of(server).createTopic(server, Names.unique("second"), 2);
         DefaultMQProducer producer = producer(server);
-        Received received = consume(server, Names.unique("g"), first, "*");
+        String group = Names.unique("g");
+        Received received = consume(server, group, first, "*");
         received.awaitAll(send(producer, first, "T", "a", 5), SOON);
+        Admin.of(server).awaitSubscription(group, second, "*", () -> received.consumer.subscribe(second, "*"));
         // Left alone, a client fetches the route of a later topic within 30 s and shares out its queues within 20 s.
-        received.consumer.subscribe(second, "*");
         assertEquals(2, received.consumer.fetchSubscribeMessageQueues(second).size());
         received.consumer.getDefaultMQPushConsumerImpl().doRebalance();
         List<String> both = send(producer, second, "T", "b", 5);
