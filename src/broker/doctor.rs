@@ -25,7 +25,6 @@ use crate::collect::CollectTree as _;
 use crate::store::{QueueBounds, QueueEntry, QueueOffset};
 use crate::wire::body::topic::TopicConfig;
 use rmq_lite_text::coded::Param;
-use rmq_lite_text::suggest::edit_distance_within;
 use rmq_lite_text::{CodedText, coded};
 
 mod access;
@@ -46,6 +45,7 @@ mod progress;
 mod recent;
 mod restrictions;
 mod settings;
+mod spelling;
 mod standstill;
 mod stuck;
 mod subject;
@@ -56,6 +56,7 @@ mod transactions;
 
 use focus::Focus;
 use limits::Skipped;
+use spelling::meant;
 pub use standstill::PATIENCE;
 
 /// Most findings of one kind; further ones would say the same of others.
@@ -66,9 +67,6 @@ const TOPICS_MAX: usize = 1_000;
 const ONLINE_MAX: usize = 100;
 /// Most findings that are logged in the life of a broker.
 const LOGGED_MAX: usize = 1_000;
-
-/// Edits between a name and its misspelling.
-const EDITS_MAX: usize = 2;
 
 /// Everything that is looked for, the worst first.
 static KINDS: &[Kind] = &[
@@ -528,32 +526,6 @@ impl<'a> Look<'a> {
     fn record(&self, entry: &QueueEntry) -> Option<Bytes> {
         self.broker.store.read_record(entry.physical_offset).ok().flatten()
     }
-}
-
-/// Returns the name that was probably meant by `name`. Names that look like a series, such as `TagA` and `TagB` or `orders1` and
-/// `orders2`, are not taken for each other.
-fn meant<'a>(name: &str, others: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let without_digits = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
-    let without_last = |name: &str| name.chars().rev().skip(1).collect::<String>();
-    let is_of_a_series = |other: &str| {
-        without_digits(name) == without_digits(other)
-            || name.chars().count() == other.chars().count() && without_last(name) == without_last(other)
-    };
-    let lowercase = name.to_lowercase();
-    // In a short name two edits make another word.
-    let edits_max = (lowercase.chars().count() / 3).clamp(1, EDITS_MAX);
-    let near = others.filter(|other| have_similar_length(name, other)).filter_map(|other| {
-        let edits = edit_distance_within(&lowercase, &other.to_lowercase(), edits_max)?;
-        (!is_of_a_series(other)).then_some((edits, other))
-    });
-    near.min().map(|(_, other)| other)
-}
-
-/// Says whether the lengths of two names allow one to be a misspelling of the other.
-fn have_similar_length(one: &str, other: &str) -> bool {
-    /// Bytes of the longest character.
-    const CHAR_BYTES_MAX: usize = 4;
-    one.len().abs_diff(other.len()) <= EDITS_MAX * CHAR_BYTES_MAX
 }
 
 /// Joins a few texts as a sentence does: `a, b and 3 more`.

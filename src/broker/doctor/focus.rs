@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Broker, is_system_group, meant};
+use super::spelling::are_confusable;
+use super::{Broker, is_system_group};
 use crate::broker::name::is_group_topic;
 use crate::collect::CollectTree as _;
 
@@ -60,8 +61,4 @@ pub(super) fn readers(broker: &Broker, topic: &str) -> Vec<String> {
 
 pub(super) fn is_checked(broker: &Broker, group: &str) -> bool {
     !is_system_group(group) && broker.knows_group(group)
-}
-
-fn are_confusable(one: &str, other: &str) -> bool {
-    meant(one, [other].into_iter()).or_else(|| meant(other, [one].into_iter())).is_some()
 }

@@ -35,7 +35,7 @@ impl WorkBudget {
 
     /// Charges the test whether one name is a misspelling of the other.
     pub(super) fn compare(&self, one: &str, other: &str) -> bool {
-        self.spend(if super::have_similar_length(one, other) { 16 * (one.len() + 16) } else { 4 })
+        self.spend(if super::spelling::have_similar_length(one, other) { 16 * (one.len() + 16) } else { 4 })
     }
 
     pub(super) fn is_spent(&self) -> bool {

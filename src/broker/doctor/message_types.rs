@@ -11,7 +11,13 @@ use crate::wire::body::topic::TopicConfig;
 
 /// Topics with messages whose priority does not decide when they are delivered.
 pub(super) fn priority_ignored(look: &Look<'_>) -> Vec<Symptom> {
-    let mut topics = look.broker.topics.matching(&|_, marks| marks.has_any_priority());
+    let all = &look.broker.topics;
+    let has_priority =
+        |topic: &&String| all.with(topic, |known| known.marks().has_any_priority()) == Some(true);
+    let mut topics = match &look.focus {
+        Some(focus) => focus.iter().filter(has_priority).filter_map(|topic| all.get(topic)).collect(),
+        None => all.matching(&|_, marks| marks.has_any_priority()),
+    };
     topics.retain(|config| look.is_own(&config.topic_name));
     topics.sort_by(|one, other| one.topic_name.cmp(&other.topic_name));
     let of_topic = |config: &TopicConfig| {
