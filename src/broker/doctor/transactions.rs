@@ -1,28 +1,54 @@
 //! Half messages that nobody decides, and producers that do not answer for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
 use super::{Look, Symptom};
+use crate::broker::message::timeline::meant_for;
 use crate::broker::name::TRANS_CHECK_MAX_TIME_TOPIC;
 use crate::broker::outstanding::messages;
+use crate::broker::transaction;
+use crate::collect::CollectTree as _;
 use crate::remoting::Protocol;
 use crate::store::PhysicalOffset;
 use crate::wire::message::{MessageRecord, property_name};
 use rmq_lite_text::coded;
 
-/// Most half messages that are looked at.
-const HALVES_MAX: usize = 1_000;
+/// Most half messages that are looked at when all topics are checked.
+pub(super) const HALVES_MAX: usize = 1_000;
 /// How long a producer may take to answer, milliseconds: it only has to look up what became of a transaction.
 const SILENCE_MS: i64 = 2_000;
+
+/// Returns the topics whose half messages are all checked; `None` if the first [`HALVES_MAX`] of any topic are.
+fn checked_topics<'a>(look: &'a Look<'_>) -> Option<&'a BTreeSet<String>> {
+    look.focus.as_ref().filter(|_| !look.has_all_transactions)
+}
+
+/// Returns the producer group and the topic of each half message that is checked.
+fn groups_and_topics(look: &Look<'_>) -> Vec<(String, String)> {
+    let broker = look.broker;
+    let Some(topics) = checked_topics(look) else {
+        let halves = broker.half_messages(HALVES_MAX).messages.into_iter();
+        return halves.map(|half| (half.group, half.message.topic)).collect();
+    };
+    let candidates: BTreeSet<PhysicalOffset> =
+        topics.iter().flat_map(|topic| transaction::candidates_for(broker, topic)).collect_tree();
+    let read = |at| {
+        let bytes = broker.store.read_record(at).ok()??;
+        let record = MessageRecord::decode(&bytes).ok()?;
+        let (group, topic) = (record.property(property_name::PGROUP).unwrap_or_default(), meant_for(&record));
+        topics.contains(topic).then(|| (group.to_owned(), topic.to_owned()))
+    };
+    candidates.into_iter().filter_map(read).collect()
+}
 
 /// Half messages of groups without a producer that could be asked.
 pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
     let mut open: BTreeMap<(String, String), i64> = BTreeMap::new();
-    for half in look.broker.half_messages(HALVES_MAX).messages {
-        if look.is_over || !look.broker.has_producer(&half.group) {
-            *open.entry((half.group, half.message.topic)).or_default() += 1;
+    for (group, topic) in groups_and_topics(look) {
+        if look.is_over || !look.broker.has_producer(&group) {
+            *open.entry((group, topic)).or_default() += 1;
         }
     }
     let found = |((group, topic), count): ((String, String), i64)| Symptom {
@@ -63,13 +89,18 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
 pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
     let broker = look.broker;
     let mut all: BTreeMap<(String, u64), Symptom> = BTreeMap::new();
-    for (half, question) in broker.silent_questions(SILENCE_MS, HALVES_MAX) {
+    let topics = checked_topics(look);
+    let max = if topics.is_some() { usize::MAX } else { HALVES_MAX };
+    for (half, question) in broker.silent_questions(SILENCE_MS, max) {
         let Ok(Some(bytes)) = broker.store.read_record(PhysicalOffset(half.physical_offset)) else {
             continue;
         };
         let Ok(record) = MessageRecord::decode(&bytes) else { continue };
         let group = record.property(property_name::PGROUP).unwrap_or_default();
         let topic = record.property(property_name::REAL_TOPIC).unwrap_or_default();
+        if topics.is_some_and(|topics| !topics.contains(topic)) {
+            continue;
+        }
         let members = broker.producers.members(group);
         // A gRPC client does not answer when it does not know yet.
         let asked =

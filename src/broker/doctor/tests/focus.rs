@@ -1,6 +1,8 @@
 //! The findings for a failed assertion, on a server that earlier tests have filled.
 
 use super::*;
+use crate::broker::doctor::transactions::HALVES_MAX;
+use crate::broker::tests::kit::RawClient;
 
 fn diagnosis(kit: &Kit, topic: Option<&str>, group: Option<&str>) -> Vec<&'static str> {
     kit.broker.diagnose(topic, group).findings.iter().map(|coded| coded.finding.id).collect()
@@ -28,6 +30,56 @@ async fn earlier_tests_do_not_hide_a_finding() {
     }
     // Another group's reads still count for the topic.
     assert_eq!(diagnosis(&kit, Some("output"), Some("earlier-1")), [""; 0]);
+}
+
+/// Returns the topics of an assertion's findings of one kind.
+fn topics_of(kit: &Kit, id: &str, topic: Option<&str>, group: Option<&str>) -> Vec<String> {
+    let findings = kit.broker.diagnose(topic, group).findings.into_iter().filter(|it| it.finding.id == id);
+    findings.map(|it| it.finding.evidence["topic"].as_str().unwrap().to_owned()).collect()
+}
+
+/// Sends half messages of the producer group "tx_p".
+async fn send_halves(client: &mut RawClient, topic: &str, count: usize) {
+    for key in 0..count {
+        let half = format!("TRAN_MSG\u{1}true\u{2}PGROUP\u{1}tx_p\u{2}UNIQ_KEY\u{1}{key}\u{2}");
+        assert_eq!(client.send_message(topic, 0, "half", &half).await.code, 0);
+    }
+}
+
+#[tokio::test]
+async fn other_open_transactions_do_not_hide_one() {
+    const ID: &str = "transaction-without-producer";
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    for (topic, count) in [("earlier", HALVES_MAX), ("output", 1), ("ouptut", HALVES_MAX)] {
+        send_halves(&mut client, topic, count).await;
+    }
+    drop(client);
+    while kit.broker.has_producer("tx_p") {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(topics_of(&kit, ID, Some("output"), None), ["output"]);
+    // An `idle` without a topic waits for the transactions of all.
+    assert_eq!(topics_of(&kit, ID, None, Some("reader")), ["earlier"]);
+}
+
+#[tokio::test]
+async fn an_unanswered_check_of_another_topic_does_not_hide_one() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("p1", "tx", "T").await;
+    for topic in ["earlier", "output"] {
+        send_halves(&mut client, topic, 1).await;
+    }
+    kit.clock.travel(Duration::from_secs(60));
+    for _ in 0..2 {
+        client.asked(request::CHECK_TRANSACTION_STATE).await;
+    }
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(3)).await;
+    for topic in ["earlier", "output"] {
+        assert_eq!(topics_of(&kit, "transaction-check-unanswered", Some(topic), None), [topic]);
+    }
 }
 
 #[tokio::test]
