@@ -327,16 +327,14 @@ impl Peer {
         let opaque = self.next_opaque.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
         self.pending.lock().insert(opaque, sender);
-        let result = if self.post(Outgoing { request, opaque, oneway: false }) {
-            match tokio::time::timeout(limit, answer).await {
-                Ok(answer) => answer.map_err(|_| CallError::Unreachable),
-                Err(_) => Err(CallError::TimedOut),
-            }
-        } else {
-            Err(CallError::Unreachable)
-        };
-        self.pending.lock().remove(&opaque);
-        result
+        let _pending = PendingCall { peer: self, opaque };
+        if !self.post(Outgoing { request, opaque, oneway: false }) {
+            return Err(CallError::Unreachable);
+        }
+        match tokio::time::timeout(limit, answer).await {
+            Ok(answer) => answer.map_err(|_| CallError::Unreachable),
+            Err(_) => Err(CallError::TimedOut),
+        }
     }
 
     /// Hands an answer of the peer to the call that waits for it.
@@ -348,6 +346,18 @@ impl Peer {
                 tracing::debug!(target: "rmq_lite::remoting::peer", peer = %self.address, opaque = answer.opaque, "ignored a response with no pending request");
             }
         }
+    }
+}
+
+/// Forgets a call when it ends, also if its caller stops waiting.
+struct PendingCall<'a> {
+    peer: &'a Peer,
+    opaque: i32,
+}
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        self.peer.pending.lock().remove(&self.opaque);
     }
 }
 
@@ -392,5 +402,24 @@ impl Drop for Outbox {
         *outbox = Posted::default();
         drop(outbox);
         self.peer.pending.lock().clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use rmq_lite_protocol::wire::fields::NoHeader;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn abandoned_call_is_forgotten() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let (peer, _outbox) = Peer::make(address, address, Protocol::Remoting, 1, &Clock::new());
+        let mut call = Box::pin(peer.call(Request::new(1, &NoHeader), Duration::from_secs(60)));
+        assert!(call.as_mut().now_or_never().is_none());
+        assert_eq!(peer.pending.lock().len(), 1);
+        drop(call);
+        assert_eq!(peer.pending.lock().len(), 0);
     }
 }

@@ -370,7 +370,7 @@ impl Consumers {
             group.filters = sorted_filters(&group.subscriptions);
         }
         drop(groups);
-        self.heartbeats.notify_waiters();
+        self.wake_listeners();
         HeartbeatEffect { joined, changed, refiltered_topics }
     }
 
@@ -398,7 +398,7 @@ impl Consumers {
             group.tags.update(peer, data);
         }
         drop(groups);
-        self.heartbeats.notify_waiters();
+        self.wake_listeners();
         refiltered
     }
 
