@@ -7,7 +7,7 @@
 //! `TransactionalMessageServiceImpl`, with these differences: a decision is recorded at once, and a second decision
 //! about the same half message is refused, so that nothing is delivered twice.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 
@@ -592,6 +592,18 @@ impl Broker {
         let state = self.transactions.lock();
         let old = state.table.questions().filter(|(_, question)| question.at_ms <= before_ms);
         old.take(max).map(|(half, question)| (half.clone(), question)).collect()
+    }
+
+    /// Returns all of [`Self::silent_questions`] that may be for one of the topics.
+    pub(super) fn silent_questions_for(
+        &self,
+        silence_ms: i64,
+        topics: &BTreeSet<String>,
+    ) -> Vec<(Half, Question)> {
+        let before_ms = self.clock.liveness_ms() - silence_ms;
+        let state = self.transactions.lock();
+        let old = state.table.questions_for(topics).filter(|(_, question)| question.at_ms <= before_ms);
+        old.map(|(half, question)| (half.clone(), question)).collect()
     }
 
     /// Forgets the last sender of a group's half messages when it unregisters, so that it is not asked any more.

@@ -90,8 +90,11 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
     let broker = look.broker;
     let mut all: BTreeMap<(String, u64), Symptom> = BTreeMap::new();
     let topics = checked_topics(look);
-    let max = if topics.is_some() { usize::MAX } else { HALVES_MAX };
-    for (half, question) in broker.silent_questions(SILENCE_MS, max) {
+    let questions = match topics {
+        Some(topics) => broker.silent_questions_for(SILENCE_MS, topics),
+        None => broker.silent_questions(SILENCE_MS, HALVES_MAX),
+    };
+    for (half, question) in questions {
         let Ok(Some(bytes)) = broker.store.read_record(PhysicalOffset(half.physical_offset)) else {
             continue;
         };

@@ -9,6 +9,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, LazyLock};
 
 use crate::broker::delay::DuePosition;
+use crate::collect::CollectTree as _;
 use crate::store::QueueOffset;
 
 /// Hashes of a transaction's topic and id, which may be 32 KB long. Clients cannot predict them.
@@ -130,12 +131,16 @@ impl HalfTable {
 
     /// Returns the undecided half messages that may be for a topic.
     pub(super) fn candidates_for(&self, topic: &str) -> impl Iterator<Item = &Half> {
+        self.candidate_offsets(topic).filter_map(|queue_offset| self.halves.get(&queue_offset))
+    }
+
+    fn candidate_offsets(&self, topic: &str) -> impl Iterator<Item = i64> {
         let hashes = BTreeSet::from([0, TransactionKey::new(Some(topic), "").topic]);
         let found = hashes.into_iter().flat_map(|topic| {
             let from = self.by_key.range((TransactionKey { topic, topic_and_id: 0 }, i64::MIN)..);
             from.take_while(move |(key, _)| key.topic == topic)
         });
-        found.filter_map(|(_, queue_offset)| self.halves.get(queue_offset))
+        found.map(|(_, queue_offset)| *queue_offset)
     }
 
     /// Returns the queue offset of the latest copy of an undecided half message.
@@ -189,6 +194,13 @@ impl HalfTable {
         self.asked
             .iter()
             .filter_map(|(queue_offset, question)| Some((self.halves.get(queue_offset)?, *question)))
+    }
+
+    /// Returns those of [`Self::questions`] that may be for one of the topics.
+    pub(super) fn questions_for(&self, topics: &BTreeSet<String>) -> impl Iterator<Item = (&Half, Question)> {
+        let offsets: BTreeSet<i64> =
+            topics.iter().flat_map(|topic| self.candidate_offsets(topic)).collect_tree();
+        offsets.into_iter().filter_map(|offset| Some((self.halves.get(&offset)?, *self.asked.get(&offset)?)))
     }
 
     /// Sets when to look at a half message again, and whether its question is still to be sent.

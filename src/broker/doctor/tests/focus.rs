@@ -3,6 +3,7 @@
 use super::*;
 use crate::broker::doctor::transactions::HALVES_MAX;
 use crate::broker::tests::kit::RawClient;
+use crate::store::tests::reads::count_reads;
 
 fn diagnosis(kit: &Kit, topic: Option<&str>, group: Option<&str>) -> Vec<&'static str> {
     kit.broker.diagnose(topic, group).findings.iter().map(|coded| coded.finding.id).collect()
@@ -80,6 +81,26 @@ async fn an_unanswered_check_of_another_topic_does_not_hide_one() {
     for topic in ["earlier", "output"] {
         assert_eq!(topics_of(&kit, "transaction-check-unanswered", Some(topic), None), [topic]);
     }
+}
+
+#[tokio::test]
+async fn unanswered_checks_of_other_topics_are_not_read() {
+    const EARLIER: usize = 50;
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("p1", "tx", "T").await;
+    send_halves(&mut client, "earlier", EARLIER).await;
+    send_halves(&mut client, "output", 1).await;
+    kit.clock.travel(Duration::from_secs(60));
+    for _ in 0..=EARLIER {
+        client.asked(request::CHECK_TRANSACTION_STATE).await;
+    }
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(3)).await;
+    let (topics, reads) =
+        count_reads(|| topics_of(&kit, "transaction-check-unanswered", Some("output"), None));
+    assert_eq!(topics, ["output"]);
+    assert!(reads < EARLIER, "{reads}");
 }
 
 #[tokio::test]
