@@ -16,7 +16,7 @@ STORE_FLOOR, GRPC_STORE_FLOOR = "floor with a store", "gRPC floor with a store"
 SAME_LOG_FLOOR = "floor with rmq-lite's log"
 RELAY, STORE_RELAY = "relay", "relay with a store"
 REPLICATED_FLOOR = "replicated floor"
-QUEUE_FILES, FRESH_COPY, FLUSHED_COPIES = "queue files alone", "copy into fresh pages", "two flushed copies"
+QUEUE_FILES, FRESH_COPY, FLUSHED_COPY = "queue files alone", "copy into fresh pages", "flushed copy"
 FLUSHES, SENDS = "flushes alone", "sends alone"
 BASELINE, BASELINE_PERSISTENT = "baseline", "persistent baseline"
 

@@ -21,7 +21,7 @@ from .results import (
     COPY,
     EPHEMERAL,
     FLOOR,
-    FLUSHED_COPIES,
+    FLUSHED_COPY,
     FLUSHES,
     FRESH_COPY,
     GRPC_FLOOR,
@@ -256,15 +256,14 @@ def restore(lab: Lab) -> None:
         duplicate.unlink(missing_ok=True)
         return {"ms": elapsed_ms(lambda: shutil.copyfile(original, duplicate))}
 
-    def kept_copies(count: int, is_flushed: bool) -> Figures:
+    def kept_copy(is_flushed: bool) -> Figures:
         """Earlier copies stay, as earlier records stay in the log, so the kernel cannot reuse their pages."""
 
         def copy() -> None:
-            for _ in range(count):
-                with tempfile.NamedTemporaryFile(dir=copies, delete=False) as target:
-                    shutil.copyfile(original, target.name)
-                    if is_flushed:
-                        os.fsync(target.fileno())
+            with tempfile.NamedTemporaryFile(dir=copies, delete=False) as target:
+                shutil.copyfile(original, target.name)
+                if is_flushed:
+                    os.fsync(target.fileno())
 
         return {"ms": elapsed_ms(copy)}
 
@@ -274,8 +273,8 @@ def restore(lab: Lab) -> None:
         original.write_bytes(os.urandom(1_000) * messages)
         turns: dict[str, Callable[[], Figures]] = {
             COPY: copy_turn,
-            FRESH_COPY: lambda: kept_copies(1, is_flushed=False),
-            FLUSHED_COPIES: lambda: kept_copies(2, is_flushed=True),
+            FRESH_COPY: lambda: kept_copy(is_flushed=False),
+            FLUSHED_COPY: lambda: kept_copy(is_flushed=True),
         }
         for store, start in lab.stores().items():
             with lab.attempt(store):
@@ -448,7 +447,7 @@ LOADS = [
         "restore",
         restore,
         [
-            Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY, FLUSHED_COPIES), within=2, only=PERSISTENT),
+            Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY, FLUSHED_COPY), within=2, only=PERSISTENT),
             Row("Restore a snapshot of 100 MB, ms", "ms", references=(COPY, FRESH_COPY), within=2, only=EPHEMERAL),
         ],
     ),

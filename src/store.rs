@@ -43,6 +43,7 @@ mod new_queues;
 pub mod offline;
 mod options;
 pub mod persist;
+mod pinned;
 mod preallocate;
 mod progress;
 mod put;
@@ -89,6 +90,7 @@ pub use error::{Error, PutError};
 pub(crate) use index_file::TopicHash;
 pub(crate) use key_candidates::KeyCandidates;
 pub use options::{FlushDiskType, StoreOptions};
+pub(crate) use pinned::Stretch;
 pub use progress::{RecoveryLine, RecoveryListener};
 pub use put::QueueSlot;
 pub use quorum::{FindBounds, LogBounds};
@@ -137,6 +139,7 @@ pub struct MessageStore {
     running_flags: RunningFlags,
     gate: put_gate::PutGate,
     log_hold: Mutex<retention::LogHold>,
+    pin: pinned::Pin,
     /// Held while old files are deleted.
     deleting: Mutex<()>,
     /// Held by [`Self::keep`]. A concurrent call would find no waiting queues, and write the checkpoint too early.

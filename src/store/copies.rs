@@ -21,6 +21,8 @@ const PHYSICAL_OFFSET_AT: usize = 28;
 const SYS_FLAG_AT: usize = 36;
 /// In place of a queue's number: the record is put as a message.
 const NOT_VERBATIM: u32 = u32::MAX;
+/// After each this many bytes the flush thread is woken, so that the disk works during the copy and not only after it.
+const FLUSH_AHEAD_BYTES: i64 = 8 << 20;
 
 /// What a restore must know about a list of records.
 #[derive(Clone, Debug, Default)]
@@ -117,7 +119,12 @@ impl MessageStore {
     pub(crate) fn put_copies(&self, records: &[Bytes], plan: &CopyPlan) -> Result<(), (usize, PutError)> {
         self.check_copies(records, plan).map_err(|error| (0, error))?;
         let mut copying = Copying { records, plan, queues: vec![None; plan.queues.len()], copied: 0 };
+        let mut flush_asked_at = self.log.written();
         while copying.copied < records.len() {
+            if !self.is_temporary() && self.log.written() - flush_asked_at >= FLUSH_AHEAD_BYTES {
+                flush_asked_at = self.log.written();
+                self.threads.wake_flush();
+            }
             let appended = self.append_batch(&mut copying);
             self.announce_deferred();
             appended.map_err(|error| (copying.copied, error))?;

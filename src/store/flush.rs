@@ -163,7 +163,7 @@ impl Threads {
         }
     }
 
-    fn wake_flush(&self) {
+    pub(super) fn wake_flush(&self) {
         if let Some(thread) = self.flush.get() {
             thread.unpark();
         }

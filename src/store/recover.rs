@@ -247,6 +247,7 @@ pub(crate) fn open(
         running_flags: RunningFlags::default(),
         gate: PutGate::default(),
         log_hold: Mutex::default(),
+        pin: super::pinned::Pin::default(),
         deleting: Mutex::default(),
         keeping: Mutex::default(),
         checkpointing: Mutex::default(),

@@ -5,6 +5,7 @@
 //! at any hour when the disk is filling up or a person asks. A round deletes at most `deleteFileBatchMax` files, and
 //! never the last one. Unlike on the reference, younger files are deleted only when puts would otherwise soon be
 //! refused. A file with a current message of a compacted topic is kept, with all later ones, until that message has a copy.
+//! So is a file that is [pinned](super::pinned).
 //!
 //! A file that is being read is deleted at once, because its readers keep their mapping; its space is freed after the
 //! last reader. The slowest readers are connections, and a connection that takes no data is closed. On the reference
@@ -134,7 +135,7 @@ impl MessageStore {
             let path = files.path(self.log.min());
             // A file is deleted only after all its messages are dispatched.
             let second = files.files().get(1).map(|file| file.offset());
-            second.is_some_and(|second| second <= self.dispatched.at())
+            second.is_some_and(|second| second <= self.dispatched.at() && !self.pin.begins_before(second))
                 && (scope == Scope::Oldest || now_ms - modified_ms(&path) >= reserved_ms)
                 && !self.threads.is_stopping()
                 && !self.keeps_first_file()

@@ -143,6 +143,35 @@ async fn next_start_completes_a_restore_that_was_killed() {
     assert_eq!(server.log().contains("stopped during a reset or restore"), was_interrupted);
 }
 
+/// The journal of a snapshot refers to the commit log, unlike that of a seed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_start_completes_a_snapshot_restore_that_was_killed() {
+    const MESSAGES: usize = 5_000;
+    for flags in [&[][..], &[SYNC_FLUSH], &["--slave"]] {
+        let mut server = Process::start(&[flags, &["--set=mappedFileSizeCommitLog=262144"]].concat()).await;
+        server.seed(&seed_of(MESSAGES, "x")).await;
+        server.running.grpc.send(message("T", "half", "half").transactional()).await.unwrap();
+        let popped = pop::receive(&server, "T", "g", 1).await;
+        assert_eq!(popped.len(), 1);
+        server.post("snapshot", json!({"name": "a"})).await;
+        server.send("later", 0, "x", &[]).await;
+        let (web, journal) = (server.web(), server.store().join("restore.journal"));
+        let body = json!({"name": "a"}).to_string();
+        let restoring = tokio::spawn(async move { process::http(&web, "POST", "restore", body).await });
+        let began = Instant::now();
+        while !journal.exists() && !restoring.is_finished() {
+            assert!(began.elapsed() < LIMIT * 3, "the restore does not begin");
+            std::thread::yield_now();
+        }
+        server.kill();
+        server.start_again().await;
+        assert_eq!(server.get("topics/T").await["messages"], MESSAGES, "{flags:?}");
+        assert_eq!(server.get("transactions").await["total"], 1, "{flags:?}");
+        assert_eq!(server.bodies("%RETRY%g_T").await, ["x"], "{flags:?}");
+        assert!(server.bodies("later").await.is_empty() && !journal.exists(), "{flags:?}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sends_during_a_restore_come_after_the_restored_messages() {
     const MESSAGES: usize = 5_000;

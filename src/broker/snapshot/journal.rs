@@ -2,11 +2,12 @@
 //!
 //! A replacement changes the commit log, the queues, the clock and the configuration files. The journal appears in one
 //! rename before the first change and is removed after the last, so a start that finds it repeats the replacement. The
-//! file has one line of JSON, followed by the snapshot's records in the commit log's format. Other brokers ignore it.
-//! If it holds users, only its owner can read it.
+//! file has one line of JSON, followed by the snapshot's records in the commit log's format. Records that are in the flushed
+//! log are left out: `stretches` says where they are, and the store keeps their files until the journal is gone.
+//! Other brokers ignore it. If it holds users, only its owner can read it.
 
 use std::collections::{BTreeMap, HashSet};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,14 +17,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{Replacement, Snapshot, Unacknowledged};
 use crate::broker::reset::Kept;
-use crate::store::{Error, MessageStore};
+use crate::store::{Error, MessageStore, PhysicalOffset, Stretch};
 use crate::wire::body::group::SubscriptionGroupConfig;
 use crate::wire::body::pop::SetMessageRequestModeRequestBody;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 
 const FILE: &str = "restore.journal";
-const FORMAT: &str = "rmq-lite restore journal 1";
+/// The format of a journal that holds all its records.
+const FORMAT_WHOLE: &str = "rmq-lite restore journal 1";
+/// The format of a journal with `stretches`.
+const FORMAT_STRETCHES: &str = "rmq-lite restore journal 2";
 
 #[derive(Serialize, Deserialize)]
 struct Header {
@@ -33,6 +37,15 @@ struct Header {
     skew_ms: Option<i64>,
     topics_in_use: HashSet<String>,
     snapshot: Option<Tables>,
+    /// All records in their order: the log offset, or null for the file's next bytes, and the number of bytes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    stretches: Vec<(Option<i64>, usize)>,
+}
+
+impl Header {
+    fn first_log_offset(&self) -> Option<PhysicalOffset> {
+        self.stretches.iter().filter_map(|(offset, _)| *offset).min().map(PhysicalOffset)
+    }
 }
 
 /// A snapshot without its records.
@@ -62,17 +75,41 @@ pub(super) fn path(store: &MessageStore) -> PathBuf {
 
 /// Writes the journal; returns once it is on the disk.
 pub(super) fn write(store: &MessageStore, replacement: &Replacement) -> Result<(), Error> {
+    // The journal of a failed restore stays valid until this one replaces it.
+    let pinned_before = store.pinned_from();
+    let records = replacement.snapshot.as_ref().map_or(&[][..], |snapshot| &snapshot.records);
+    let stretches = store.pin_flushed(records);
+    let header = header(replacement, &stretches);
+    let written = write_file(store, &header, records_outside_log(records, &stretches));
+    store.pin_from(if written.is_ok() { header.first_log_offset() } else { pinned_before });
+    written
+}
+
+fn records_outside_log<'a>(
+    mut records: &'a [Bytes],
+    stretches: &[Stretch],
+) -> impl Iterator<Item = &'a Bytes> {
+    let outside = stretches
+        .iter()
+        .filter_map(move |stretch| records.split_off(..stretch.records).filter(|_| stretch.offset.is_none()));
+    outside.flatten()
+}
+
+fn write_file<'a>(
+    store: &MessageStore,
+    header: &Header,
+    records: impl Iterator<Item = &'a Bytes>,
+) -> Result<(), Error> {
     let (path, disk) = (path(store), store.disk());
     let partial = partial(&path);
-    let header = header(replacement);
     let has_users = |it: &Tables| it.users.iter().chain(it.stored_users.iter().flatten()).next().is_some();
     let created =
         if header.snapshot.as_ref().is_some_and(has_users) { create_private(&partial) } else { Ok(()) };
     let written = created.and_then(|()| disk.create(&partial, 0)).and_then(|file| {
         let mut out = BufWriter::with_capacity(1 << 16, &file);
-        serde_json::to_writer(&mut out, &header)?;
+        serde_json::to_writer(&mut out, header)?;
         out.write_all(b"\n")?;
-        for record in replacement.snapshot.iter().flat_map(|snapshot| &snapshot.records) {
+        for record in records {
             out.write_all(record)?;
         }
         out.flush()?;
@@ -90,14 +127,24 @@ pub(super) fn write(store: &MessageStore, replacement: &Replacement) -> Result<(
 pub(super) fn remove(store: &MessageStore) -> Result<(), Error> {
     let path = path(store);
     store.disk().remove(&path).map_err(Error::io("remove", &path))?;
-    store.disk().sync_dir(&store.options().root)
+    store.disk().sync_dir(&store.options().root)?;
+    store.pin_from(None);
+    Ok(())
+}
+
+/// Pins the records that a journal from an earlier start refers to. Call before the store starts; [`read`] reports errors.
+pub(super) fn pin_records(store: &MessageStore) {
+    let first_line =
+        std::fs::File::open(path(store)).ok().and_then(|file| BufReader::new(file).lines().next()?.ok());
+    let header = first_line.and_then(|line| serde_json::from_str::<Header>(&line).ok());
+    store.pin_from(header.and_then(|header| header.first_log_offset()));
 }
 
 /// Reads the journal, if there is one, and removes a file that a crash left incomplete.
 pub(super) fn read(store: &MessageStore) -> Result<Option<Replacement>, Error> {
     let path = path(store);
     let _ = store.disk().remove(&partial(&path));
-    match std::fs::read(&path).and_then(|bytes| parse(&bytes.into())) {
+    match std::fs::read(&path).and_then(|bytes| parse(store, &bytes.into())) {
         Ok(replacement) => Ok(Some(replacement)),
         Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(cause) => Err(Error::io("read", &path)(cause)),
@@ -115,7 +162,7 @@ fn partial(path: &Path) -> PathBuf {
     path.with_extension("partial")
 }
 
-fn header(replacement: &Replacement) -> Header {
+fn header(replacement: &Replacement, stretches: &[Stretch]) -> Header {
     let copy = |user: &Arc<User>| User::clone(user);
     let tables = |snapshot: &Snapshot| Tables {
         taken_ms: snapshot.taken_ms,
@@ -131,8 +178,11 @@ fn header(replacement: &Replacement) -> Header {
         users: snapshot.users.iter().filter(|_| snapshot.stored_users.is_none()).map(copy).collect(),
         stored_users: snapshot.stored_users.as_ref().map(|users| users.values().map(copy).collect()),
     };
+    let refers_to_log = stretches.iter().any(|stretch| stretch.offset.is_some());
+    let listed = stretches.iter().filter(|_| refers_to_log);
     Header {
-        format: FORMAT.to_owned(),
+        format: if refers_to_log { FORMAT_STRETCHES } else { FORMAT_WHOLE }.to_owned(),
+        stretches: listed.map(|stretch| (stretch.offset.map(|offset| offset.0), stretch.bytes)).collect(),
         keeps_topics: replacement.kept.contains(&Kept::Topics),
         keeps_groups: replacement.kept.contains(&Kept::Groups),
         skew_ms: replacement.skew_ms,
@@ -141,17 +191,61 @@ fn header(replacement: &Replacement) -> Header {
     }
 }
 
-fn parse(bytes: &Bytes) -> io::Result<Replacement> {
-    let damaged = || io::Error::other("the file is damaged, or was written by a newer release");
+fn damaged() -> io::Error {
+    io::Error::other("the file is damaged, or was written by a newer release")
+}
+
+/// Splits bytes into records, up to the first damaged one. Each comes with the log offset that it names.
+fn split_records(bytes: &Bytes) -> impl Iterator<Item = (Bytes, i64)> {
+    MessageRecord::decode_with_bytes(bytes)
+        .map_while(|(encoded, record)| Some((bytes.slice_ref(encoded), record.ok()?.physical_offset)))
+}
+
+/// Appends the records of `bytes` bytes of the log to `records`.
+fn read_from_log(
+    store: &MessageStore,
+    offset: i64,
+    bytes: usize,
+    records: &mut Vec<Bytes>,
+) -> io::Result<()> {
+    let found = store.log_bytes(PhysicalOffset(offset), bytes).unwrap_or_default();
+    let mut next = offset;
+    for (record, named_offset) in split_records(&found) {
+        if named_offset != next {
+            break;
+        }
+        next += record.len() as i64;
+        records.push(record);
+    }
+    if (next - offset) as usize == bytes {
+        return Ok(());
+    }
+    Err(io::Error::other(format!("the commit log has lost a message of the snapshot, at offset {next}")))
+}
+
+/// Returns all records of a journal; `own` is what follows its header.
+fn records(store: &MessageStore, header: &Header, mut own: Bytes) -> io::Result<Vec<Bytes>> {
+    let stretches = match &*header.format {
+        FORMAT_WHOLE => &[(None, own.len())][..],
+        FORMAT_STRETCHES => &header.stretches,
+        _ => return Err(damaged()),
+    };
+    let mut records = Vec::new();
+    for &(offset, bytes) in stretches {
+        match offset {
+            Some(offset) => read_from_log(store, offset, bytes, &mut records)?,
+            None if bytes > own.len() => return Err(damaged()),
+            None => records.extend(split_records(&own.split_to(bytes)).map(|(record, _)| record)),
+        }
+    }
+    let expected = header.snapshot.as_ref().map_or(0, |tables| tables.records);
+    if records.len() == expected { Ok(records) } else { Err(damaged()) }
+}
+
+fn parse(store: &MessageStore, bytes: &Bytes) -> io::Result<Replacement> {
     let end = memchr::memchr(b'\n', bytes).ok_or_else(damaged)?;
     let header: Header = serde_json::from_slice(&bytes[..end]).map_err(|_| damaged())?;
-    let records = MessageRecord::decode_with_bytes(&bytes[end + 1..]);
-    let records = records.filter(|(_, record)| record.is_ok()).map(|(record, _)| bytes.slice_ref(record));
-    let records: Vec<_> = records.collect();
-    if header.format != FORMAT || records.len() != header.snapshot.as_ref().map_or(0, |tables| tables.records)
-    {
-        return Err(damaged());
-    }
+    let records = records(store, &header, bytes.slice(end + 1..))?;
     let snapshot = header.snapshot.map(|tables| Snapshot {
         taken_ms: tables.taken_ms,
         skew_ms: tables.skew_ms,
@@ -177,3 +271,6 @@ fn parse(bytes: &Bytes) -> io::Result<Replacement> {
         frees_log: false,
     })
 }
+
+#[cfg(test)]
+mod tests;

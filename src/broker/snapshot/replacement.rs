@@ -79,7 +79,7 @@ impl Broker {
         if snapshot.records.is_empty() {
             return Ok(());
         }
-        // Once in the journal, once in the commit log.
+        // Once in the commit log, and at most once in the journal.
         self.store.check_room(2 * snapshot.bytes())?;
         self.store.check_copies(&snapshot.records, &snapshot.summary().plan)
     }
@@ -137,6 +137,11 @@ impl Broker {
     /// Returns the replacement that a crash has interrupted, if any.
     pub(crate) fn interrupted_replacement(&self) -> Result<Option<Replacement>, store::Error> {
         journal::read(&self.store)
+    }
+
+    /// Keeps the part of the log that an interrupted replacement needs. Call before the store starts.
+    pub(in crate::broker) fn pin_interrupted_replacement(&self) {
+        journal::pin_records(&self.store);
     }
 
     /// Returns where the journal is.
