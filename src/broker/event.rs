@@ -314,6 +314,13 @@ impl Events {
         }
     }
 
+    /// Returns the offset that the commit with this event number has replaced, if that is known.
+    pub(crate) fn replaced_offset(&self, number: u64) -> Option<i64> {
+        let state = self.state.lock();
+        let is_kept = (state.count - state.latest.len() as u64..state.count).contains(&number);
+        is_kept.then(|| state.details[(number % EVENTS_MAX as u64) as usize]).filter(|offset| *offset >= 0)
+    }
+
     /// Counts the events since the start but for commits, which idle consumers repeat.
     pub(crate) fn count_but_commits(&self) -> u64 {
         let state = self.state.lock();

@@ -5,10 +5,8 @@
 //! listens, and a slow reader costs the others nothing. All that it must remember is its [`Position`]; a reader that was away
 //! goes on from there. The words are those of the [timeline](super::timeline). Apache has no counterpart.
 
-use std::collections::HashMap;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
 
 use serde::Serialize;
 
@@ -40,8 +38,6 @@ const IN_EVENTS: [&str; 10] = [
 const RECORDS_MAX: usize = 1_000;
 /// Most bytes of ids and names that are read in one go; clients choose their length.
 const ID_BYTES_MAX: usize = 256 << 10;
-/// Queues and groups of which the last commit is remembered.
-const COMMITS_MAX: usize = 4_096;
 
 /// What a reader wants to be told.
 #[derive(Clone, Debug, Default)]
@@ -153,8 +149,6 @@ pub struct News {
 pub struct Feed {
     interest: Interest,
     position: Position,
-    /// The last commit of each group and queue: consumers of 4.x repeat them with every pull.
-    commits: HashMap<(Arc<Names>, i32), i64>,
 }
 
 impl Feed {
@@ -169,7 +163,7 @@ impl Feed {
         if let Some(former) = former.filter(|former| former.boot_ms == position.boot_ms) {
             (position.event, position.log) = (former.event.min(position.event), former.log.min(position.log));
         }
-        Self { interest, position, commits: HashMap::new() }
+        Self { interest, position }
     }
 
     /// Returns how far the reader is.
@@ -257,11 +251,12 @@ impl Feed {
         &mut self,
         broker: &Broker,
         event: &Event,
-        names: &Arc<Names>,
+        names: &Names,
         happened: &mut Vec<(Position, Happening)>,
     ) {
+        let happening = self.of_event(broker, event, names);
         self.position.event += 1;
-        happened.extend(self.of_event(broker, event, names).map(|it| (self.position, it)));
+        happened.extend(happening.map(|it| (self.position, it)));
     }
 
     /// Returns what a record of the log tells, if the reader wants to know.
@@ -286,8 +281,8 @@ impl Feed {
         })
     }
 
-    /// Returns what an event tells, if the reader wants to know and the log does not tell it.
-    fn of_event(&mut self, broker: &Broker, event: &Event, names: &Arc<Names>) -> Option<Happening> {
+    /// Returns what the event at the reader's position tells, if the reader wants to know and the log does not tell it.
+    fn of_event(&self, broker: &Broker, event: &Event, names: &Names) -> Option<Happening> {
         let (what, last) = match event.what {
             What::Delivered => ("delivered", event.to - 1),
             What::Committed => ("offset passed", event.from - 1),
@@ -316,7 +311,10 @@ impl Feed {
         if last < 0 || is_tool || *names.group == *INNER_PRODUCERS || !self.interest.has(&step) {
             return None;
         }
-        if event.what == What::Committed && !self.is_new_commit(event, names) {
+        let is_commit = event.what == What::Committed;
+        let replaced = is_commit.then(|| broker.events.replaced_offset(self.position.event)).flatten();
+        // Idle consumers repeat their commits.
+        if replaced == Some(event.from) {
             return None;
         }
         let bytes = match event.what {
@@ -334,6 +332,14 @@ impl Feed {
             {
                 return None;
             }
+            // The first commit after a start or restore may repeat one from before it.
+            if is_commit
+                && replaced.is_none()
+                && !broker.events.has_observed(record.physical_offset)
+                && broker.events.entry(&names.group, record).outcome.is_none()
+            {
+                return None;
+            }
             record.topic.clone_into(&mut step.topic);
             (step.queue_id, step.queue_offset) = (record.queue_id, record.queue_offset);
         }
@@ -347,14 +353,6 @@ impl Feed {
             messages: delivered,
             step,
         })
-    }
-
-    /// Says whether a group has committed another offset than before.
-    fn is_new_commit(&mut self, event: &Event, names: &Arc<Names>) -> bool {
-        if self.commits.len() >= COMMITS_MAX {
-            self.commits.clear();
-        }
-        self.commits.insert((names.clone(), event.queue_id), event.from) != Some(event.from)
     }
 }
 

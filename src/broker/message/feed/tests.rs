@@ -88,6 +88,29 @@ async fn as_it_happens() {
     assert_eq!(feed.read(&broker).happened.pop().unwrap().1.step.what, "stopping");
 }
 
+#[tokio::test]
+async fn repeated_commit_is_no_event_for_a_new_reader() {
+    async fn commit(kit: &Kit, offset: &str) {
+        let fields = [("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("commitOffset", offset)];
+        done(&mut kit.client().await, request::UPDATE_CONSUMER_OFFSET, &fields).await;
+    }
+    let mut kit = Kit::start(&[]).await;
+    kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+    kit.broker.groups.get_or_create("g", true).unwrap();
+    for key in 1..=3 {
+        kit.put("T", 0, &["body"], &format!("UNIQ_KEY\u{1}K{key}\u{2}"));
+    }
+    commit(&kit, "1").await;
+    for (repeated, next) in [("1", "2"), ("2", "3")] {
+        let mut feed = Feed::new(&kit.broker, interest(None, None, Some("offset passed")), None);
+        commit(&kit, repeated).await;
+        assert_eq!(told(&mut feed, &kit), [""; 0]);
+        commit(&kit, next).await;
+        assert_eq!(told(&mut feed, &kit), [format!("offset passed K{next}")]);
+        kit = kit.restart(&[]).await;
+    }
+}
+
 /// A listener is woken by a message and by an event. It gets only what it asked for, also where the message is being retried.
 #[tokio::test]
 async fn only_what_is_asked_for() {
