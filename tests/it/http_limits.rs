@@ -321,3 +321,14 @@ async fn the_doctor_bounds_its_work_and_says_so() {
     succeed(&client, heartbeat("c", "a", &[("T", &many.join("||"))])).await;
     assert!(findings().contains("did not check all subscriptions"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejected_clock_request_is_not_logged_as_a_change() {
+    let mut server = crate::model::process::Process::start(&[]).await;
+    assert_eq!(server.try_http("POST", "clock", r#"{"advance": "5"}"#.to_owned()).await.0, 400);
+    server.advance("7s").await;
+    server.stop();
+    let log = server.log();
+    let changes: Vec<_> = log.lines().filter(|line| line.contains(r#"{"advance""#)).collect();
+    assert!(matches!(changes[..], [only] if only.contains("7s")), "{log}");
+}

@@ -206,12 +206,21 @@ async fn show(State(state): Shared, InQuery(query): InQuery<ClockQuery>) -> Json
 }
 
 async fn change(State(state): Shared, JsonBody(request): JsonBody<ClockRequest>) -> JsonResult<ClockState> {
-    tracing::info!(request = %serde_json::to_string(&request).unwrap_or_default(), "clock changed");
+    let logged = serde_json::to_string(&request).unwrap_or_default();
     let waits_for_clients = request.wait.unwrap_or(true);
+    let log = || tracing::info!(request = %logged, "changing the clock");
     match request.into_action().map_err(Problem::bad_request)? {
-        Action::Advance(target) => advance(&state, target, waits_for_clients).await,
-        Action::Reset => reset(&state).await,
+        Action::Advance(target) => {
+            let span = checked_span(&state, target).await?;
+            log();
+            advance(&state, span, waits_for_clients).await
+        }
+        Action::Reset => {
+            log();
+            reset(&state).await
+        }
         Action::SetRate(rate) => {
+            log();
             let changed = state.control().set_clock_rate(rate).await;
             changed.map_err(|cause| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, cause))?;
             Ok(Json(clock_state(&state)))
@@ -219,11 +228,15 @@ async fn change(State(state): Shared, JsonBody(request): JsonBody<ClockRequest>)
     }
 }
 
-async fn advance(state: &AppState, target: Target, waits_for_clients: bool) -> JsonResult<ClockState> {
+async fn checked_span(state: &AppState, target: Target) -> Result<Duration, Problem> {
     let (broker, clock) = (state.broker(), state.clock.clone());
     let span = read(move || target.span(clock.now_ms(), broker.as_deref())).await??;
     clock::check_skew_ms(state.clock.skew_ms().saturating_add(span.as_millis() as i64))
         .map_err(Problem::bad_request)?;
+    Ok(span)
+}
+
+async fn advance(state: &AppState, span: Duration, waits_for_clients: bool) -> JsonResult<ClockState> {
     match state.control().advance_clock(span, waits_for_clients).await {
         Ok(report) => Ok(Json(ClockState {
             stops: Some(report.stops),

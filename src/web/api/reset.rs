@@ -44,7 +44,7 @@ pub(crate) struct ResetResult {
 
 async fn reset(State(state): Shared, JsonBody(request): JsonBody<ResetRequest>) -> JsonResult<ResetResult> {
     let ResetRequest { keep, seed } = request;
-    tracing::info!(?keep, "server reset");
+    tracing::info!(?keep, "resetting the server");
     let messages = state.control().reset_state(keep, seed.unwrap_or(true)).await.map_err(unavailable)?;
     Ok(Json(ResetResult { messages }))
 }
