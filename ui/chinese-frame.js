@@ -34,6 +34,7 @@ export const frame = {
   'History': '历史',
   'History is available only in an rmq-lite server\'s own console.': '历史数据仅在 rmq-lite 服务自带的控制台中提供。',
   'In': '流入',
+  'Includes retries and dead letters, but no messages that are still delayed or uncommitted': '包含重试消息和死信，不含尚未到期或尚未提交的消息',
   'Its clients are disconnected. It keeps its data, and you can start it again.': '其客户端将断开连接。数据会保留，之后可以再次启动。',
   'Java, Spring, Go and mqadmin (remoting protocol)': 'Java、Spring、Go 和 mqadmin（Remoting 协议）',
   'Keyboard shortcuts': '键盘快捷键',

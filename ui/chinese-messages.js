@@ -63,6 +63,7 @@ export const messages = {
   'First page': '第一页',
   'Group': '消费者组',
   'Group "{0}" consumed it from the dead-letter queue': '消费者组“{0}”已从死信队列消费了它',
+  'Groups with dead letters': '有死信的消费者组',
   'Half messages': '半消息',
   'Hex': '十六进制',
   'ID of the other message': '另一条消息的 ID',

@@ -27,7 +27,7 @@ export function DeadLetterQueues({filter, live: {overview, now}}) {
     {label: say`Open`, sort: 'open', title: say`Neither resent nor purged`,
       cell: (queue) => html`<span class=${queue.open ? 'lag much' : 'quiet'}>${count(queue.open)}</span>`},
   ];
-  return html`<${List} id="dead" title=${say`Dead letters`} load=${api.deadLetters} name=${(/** @type {DeadLetters} */ queue) => queue.group} columns=${columns}
+  return html`<${List} id="dead" title=${say`Groups with dead letters`} load=${api.deadLetters} name=${(/** @type {DeadLetters} */ queue) => queue.group} columns=${columns}
     sort="open" filter=${filter} overview=${overview} noMatch=${say`No groups match.`} empty=${html`<${Nothing}>${say`No dead letters.`}<//>`} />`;
 }
 

@@ -107,11 +107,12 @@ function Glance({live: {rates}, overview}) {
     : waiting === 0 ? (overview.server.cluster ? say`no lag` : say`all caught up`) : waiting === 1 ? say`in 1 group` : say`in ${count(waiting)} groups`;
   const pending = html`<${Tile} label=${say`Pending`} value=${brief(outstanding)} tone=${blocked > 0 ? 'bad' : unhealthy > 0 && outstanding > 0 ? 'warn' : ''}
     note=${failed > 0 ? say`${groups}, ${brief(failed)} retrying` : groups} />`;
-  if (!seesCluster(overview)) return html`<div class="tiles"><${Tile} label=${say`Messages`} value=${brief(stored)} />${pending}</div>`;
+  const counted = say`Includes retries and dead letters, but no messages that are still delayed or uncommitted`;
+  if (!seesCluster(overview)) return html`<div class="tiles"><${Tile} label=${say`Messages`} title=${counted} value=${brief(stored)} />${pending}</div>`;
   return html`<div class="tiles">
     <${Tile} label=${say`In`} value=${`${rate(rates.in)}/s`} note=${say`${brief(broker.messages_in)} since start`} />
     <${Tile} label=${say`Out`} value=${`${rate(rates.out)}/s`} note=${say`${brief(broker.messages_out)} since start`} />
-    <${Tile} label=${say`Messages`} value=${brief(stored)} note=${say`commit log ${bytes(store.log_bytes)}`} />
+    <${Tile} label=${say`Messages`} title=${counted} value=${brief(stored)} note=${say`commit log ${bytes(store.log_bytes)}`} />
     ${pending}
     <${Tile} broad label=${say`Clients`} value=${count(broker.producers + broker.consumers)}
       note=${say`${count(broker.producers)} producing, ${count(broker.consumers)} consuming`} />

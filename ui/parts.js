@@ -43,8 +43,8 @@ export function Folded({label, open = false, children}) {
   return html`<details open=${isOpen} onToggle=${toggle}><summary>${label}</summary>${isOpen && children}</details>`;
 }
 
-/** @param {{label: string, value: any, note?: any, tone?: string, broad?: boolean}} props `broad` makes room for a long note */
-export const Tile = ({label, value, note, tone = '', broad = false}) => html`<div class=${`tile ${tone} ${broad ? 'broad' : ''}`}>
+/** @param {{label: string, value: any, note?: any, tone?: string, broad?: boolean, title?: string}} props `broad` makes room for a long note */
+export const Tile = ({label, value, note, tone = '', broad = false, title}) => html`<div class=${`tile ${tone} ${broad ? 'broad' : ''}`} title=${title}>
   <div class="tile-label">${label}</div>
   <div class="tile-value">${value}</div>
   <div class="tile-note">${note}</div>
