@@ -385,9 +385,17 @@ impl Events {
         }
     }
 
-    /// Records that a group has consumed everything before `offset`.
-    pub(crate) fn committed(&self, at_ms: i64, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
+    /// Records that a group has consumed everything before `offset`. `stored` is its offset until then, which may be from
+    /// before a start or restore.
+    pub(crate) fn committed(
+        &self,
+        at_ms: i64,
+        (group, topic, queue_id): (&str, &str, i32),
+        offset: QueueOffset,
+        stored: Option<QueueOffset>,
+    ) {
         let before = self.ledger.lock().committed((group, topic, queue_id), offset.0);
+        let before = stored.filter(|_| before < 0).map_or(before, |stored| stored.0);
         let mut state = self.state.lock();
         let names = state.number(group, topic, NOBODY);
         state.commits += 1;
@@ -624,7 +632,7 @@ mod tests {
     #[tokio::test]
     async fn subscribers() {
         let events = Arc::new(Events::default());
-        events.committed(0, "G", "T", 0, QueueOffset(1));
+        events.committed(0, ("G", "T", 0), QueueOffset(1), None);
         let mut slow = Subscription { events: events.clone(), next: 1 };
         let mut quick = Subscription { events: events.clone(), next: 1 };
         let happens = async {
@@ -638,7 +646,7 @@ mod tests {
         assert_eq!((event.at_ms, event.queue_id, event.from), (7, 3, 9));
         assert_eq!((&*names.group, &*names.topic, names.client), ("G", "T", CLIENT));
         for at_ms in 0..EVENTS_MAX as i64 + 5 {
-            events.committed(at_ms, "G", "T", 0, QueueOffset(1));
+            events.committed(at_ms, ("G", "T", 0), QueueOffset(1), None);
         }
         let news = slow.next().await;
         // The acknowledgement and the first five commits.
@@ -671,7 +679,7 @@ mod tests {
                 client_tags: "",
             };
             events.pulled(&read, 1);
-            events.committed(at as i64, "", &topic, 1, QueueOffset(2));
+            events.committed(at as i64, ("", &topic, 1), QueueOffset(2), None);
             wanted.push_back((group, topic.clone(), client(at)));
             wanted.push_back((String::new(), topic, NOBODY));
         }

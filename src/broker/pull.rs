@@ -120,6 +120,7 @@ fn start(
     let commit = commits.then_some(QueueOffset(header.commit_offset));
     let next = answers.then_some(found.next_begin_offset);
     let queue = (&*pull.group, &*pull.topic, pull.queue_id);
+    let stored = commit.and_then(|_| broker.offsets.query(&pull.group, &pull.topic, pull.queue_id));
     let moved = broker.offsets.pull_by(Some(pull.peer), queue, pull.offset, commit, next);
     if let Some(moved) = moved {
         if let Moved::ByReset(to) = moved {
@@ -130,7 +131,7 @@ fn start(
         return Ok(Outcome::Now(Ok(pull.moved_reply(broker, moved))));
     }
     if let Some(offset) = commit {
-        broker.events.committed(pull.came_ms, &pull.group, &pull.topic, pull.queue_id, offset);
+        broker.events.committed(pull.came_ms, queue, offset, stored);
         broker.saving.soon();
     }
     if answers {

@@ -311,10 +311,10 @@ impl Feed {
         if last < 0 || is_tool || *names.group == *INNER_PRODUCERS || !self.interest.has(&step) {
             return None;
         }
-        let is_commit = event.what == What::Committed;
-        let replaced = is_commit.then(|| broker.events.replaced_offset(self.position.event)).flatten();
         // Idle consumers repeat their commits.
-        if replaced == Some(event.from) {
+        if event.what == What::Committed
+            && broker.events.replaced_offset(self.position.event) == Some(event.from)
+        {
             return None;
         }
         let bytes = match event.what {
@@ -329,14 +329,6 @@ impl Feed {
         if let Some(record) = &record {
             if event.what == What::Acknowledged
                 && broker.events.entry(&names.group, record).is_discarded(record)
-            {
-                return None;
-            }
-            // The first commit after a start or restore may repeat one from before it.
-            if is_commit
-                && replaced.is_none()
-                && !broker.events.has_observed(record.physical_offset)
-                && broker.events.entry(&names.group, record).outcome.is_none()
             {
                 return None;
             }

@@ -78,10 +78,11 @@ pub(in crate::broker) fn update_consumer_offset(
     let queue = (&*consumer_group, &*topic, queue_id);
     let is_stale = reason.is_none()
         && broker.offsets.predates_reset(queue, call.peer.id(), offset, broker.clock.liveness_ms());
+    let stored = broker.offsets.query(&consumer_group, &topic, queue_id);
     if is_stale || !broker.offsets.commit(&consumer_group, &topic, queue_id, offset) {
         return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
     }
-    broker.events.committed(broker.clock.now_ms(), &consumer_group, &topic, queue_id, offset);
+    broker.events.committed(broker.clock.now_ms(), queue, offset, stored);
     if call.oneway {
         broker.saving.soon();
         return Outcome::Now(Ok(Reply::success()));

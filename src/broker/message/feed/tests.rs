@@ -97,7 +97,7 @@ async fn repeated_commit_is_no_event_for_a_new_reader() {
     let mut kit = Kit::start(&[]).await;
     kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
     kit.broker.groups.get_or_create("g", true).unwrap();
-    for key in 1..=3 {
+    for key in 1..=4 {
         kit.put("T", 0, &["body"], &format!("UNIQ_KEY\u{1}K{key}\u{2}"));
     }
     commit(&kit, "1").await;
@@ -109,6 +109,9 @@ async fn repeated_commit_is_no_event_for_a_new_reader() {
         assert_eq!(told(&mut feed, &kit), [format!("offset passed K{next}")]);
         kit = kit.restart(&[]).await;
     }
+    let mut feed = Feed::new(&kit.broker, interest(None, None, Some("offset passed")), None);
+    commit(&kit, "4").await;
+    assert_eq!(told(&mut feed, &kit), ["offset passed K4"], "a first commit that is no repetition");
 }
 
 /// A listener is woken by a message and by an event. It gets only what it asked for, also where the message is being retried.
@@ -133,7 +136,7 @@ async fn only_what_is_asked_for() {
         kit.put("U", 0, &["two"], "UNIQ_KEY\u{1}K2\u{2}");
         kit.put("%RETRY%g", 0, &["one"], "UNIQ_KEY\u{1}K1\u{2}RETRY_TOPIC\u{1}T\u{2}");
         for (topic, offset) in [("%RETRY%g", 1), ("U", 1), ("U", 0)] {
-            kit.broker.events.committed(kit.clock.now_ms(), "g", topic, 0, QueueOffset(offset));
+            kit.broker.events.committed(kit.clock.now_ms(), ("g", topic, 0), QueueOffset(offset), None);
         }
     };
     let [one, two, three, four] = &feeds;
@@ -164,7 +167,7 @@ async fn back_after_a_while() {
     let start = feed.position();
     for number in 0..3 {
         kit.put("T", 0, &["body"], &format!("UNIQ_KEY\u{1}K{number}\u{2}"));
-        kit.broker.events.committed(kit.clock.now_ms(), "g", "T", 0, QueueOffset(number + 1));
+        kit.broker.events.committed(kit.clock.now_ms(), ("g", "T", 0), QueueOffset(number + 1), None);
     }
     let all = feed.read(&kit.broker).happened;
     let names = |all: &[(Position, Happening)]| -> Vec<String> {
@@ -180,7 +183,7 @@ async fn back_after_a_while() {
         assert_eq!(names(&again.read(&kit.broker).happened), names(&all[told + 1..]));
     }
     for offset in 0..30_000 {
-        kit.broker.events.committed(kit.clock.now_ms(), "g", "T", 0, QueueOffset(offset));
+        kit.broker.events.committed(kit.clock.now_ms(), ("g", "T", 0), QueueOffset(offset), None);
     }
     let mut late = Feed::new(&kit.broker, interest(None, None, Some("stored")), Some(start));
     let news = late.read(&kit.broker);
