@@ -364,7 +364,7 @@ impl Broker {
         }
         broker.offsets.load(&broker.config_dir, &broker.store)?;
         if matches!(broker.role, Role::Master) {
-            broker.pin_interrupted_replacement();
+            broker.guard_interrupted_replacement();
             let loaded = broker.offsets.version();
             broker.offsets.trim_deleted(&broker.store);
             if broker.offsets.version() != loaded {

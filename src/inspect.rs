@@ -22,6 +22,14 @@ pub(crate) mod users;
 /// Is told very often what is being done, how many bytes of that are done, and about how many there are.
 pub(crate) type Listener<'a> = &'a dyn Fn(&'static str, u64, u64);
 
+/// What to tell about a store for which [`has_unfinished_restore`] holds.
+pub(crate) const UNFINISHED_RESTORE: &str = "the server stopped during a reset or restore; the next start will complete it, and replace the present data";
+
+/// Says whether the next start replaces the store's data. A Raft member ignores the journal.
+pub(crate) fn has_unfinished_restore(options: &crate::store::StoreOptions) -> bool {
+    options.restore_journal().exists() && !options.root.join(crate::raft::DIRECTORY).is_dir()
+}
+
 /// For whoever shows no progress.
 #[cfg(test)]
 pub(crate) const UNWATCHED: Listener<'static> = &|_, _, _| {};

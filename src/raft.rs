@@ -170,6 +170,10 @@ pub fn check_directory(options: &StoreOptions, member: Option<&RaftOptions>) -> 
         return foreign("Apache's DLedger".to_owned(), remedy);
     }
     let Some(files::Found { snapshot, .. }) = files::Found::read(&options.root.join(DIRECTORY))? else {
+        if member.is_some() && options.restore_journal().exists() {
+            let owner = "a standalone master that stopped during a reset or restore".to_owned();
+            return foreign(owner, "start it once as a standalone master, which completes that");
+        }
         return Ok(());
     };
     match member {

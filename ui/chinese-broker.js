@@ -187,6 +187,7 @@ export const broker = {
   'mapped-file-not-created': '无法创建存储文件：{cause}',
   'store-poisoned': '刷盘失败，存储不再接收消息：{reason}',
   'recovery-progress': '{pass}：{percent}%，日志共 {all_mb} MB，已处理 {done_mb} MB，速度 {rate} MB/s',
+  'broker-stopped-meanwhile': 'Broker 在完成之前已停止',
   'restore-unfinished': '重置或恢复失败（{cause}）；请重试，或重启服务以完成它',
 
   // Raft

@@ -20,7 +20,9 @@ use crate::clock::Clock;
 use crate::config::keys::{BrokerKeys, Origin, Timings};
 use crate::config::properties;
 use crate::inspect::users::Source;
-use crate::inspect::{Listener, check, export, import, repair, sizes};
+use crate::inspect::{
+    Listener, UNFINISHED_RESTORE, check, export, has_unfinished_restore, import, repair, sizes,
+};
 use crate::store::{Error, StoreOptions, offline};
 
 mod dump;
@@ -347,18 +349,24 @@ fn run_export(args: &ExportArgs) -> anyhow::Result<ExitCode> {
             done.passed_over
         );
     }
+    let is_unfinished = has_unfinished_restore(options);
+    if is_unfinished {
+        eprintln!("rmq-lite: the export may be incomplete: {UNFINISHED_RESTORE}");
+    }
     if done.bad_bytes > 0 {
         eprintln!(
             "rmq-lite: {} bytes of the commit log are not valid messages; run `rmq-lite store check` to locate them",
             done.bad_bytes
         );
-        return Ok(ExitCode::FAILURE);
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(if is_unfinished || done.bad_bytes > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
 fn run_import(args: &ImportArgs) -> anyhow::Result<()> {
     let options = args.place.new_store()?;
+    if has_unfinished_restore(&options) {
+        bail!("nothing was imported: {UNFINISHED_RESTORE}");
+    }
     let mut file = File::open(&args.file).with_context(|| format!("cannot open {}", args.file.display()))?;
     let done =
         with_progress(|listener| import::import(&mut file, Source::File(&args.file), &options, listener))

@@ -115,6 +115,9 @@ pub(crate) fn check(options: &StoreOptions, listener: super::Listener<'_>) -> Re
         let what = "the server did not shut down cleanly; the next start will recover the store";
         check.report.note(&options.abort_file, what);
     }
+    if super::has_unfinished_restore(options) {
+        check.report.note(&options.restore_journal(), super::UNFINISHED_RESTORE);
+    }
     if options.root.join(crate::raft::DIRECTORY).is_dir() {
         check.member_dispatched = check.last_dispatched()?;
     }

@@ -147,11 +147,19 @@ impl BrokerSlots {
 
     /// Completes a reset, restore or seed during which the former process ended. Call before the brokers serve.
     pub(super) async fn complete_interrupted_restore(&self) -> Result<(), StartError> {
-        let Some(broker) = self.broker_of(Which::Master).filter(|_| !self.is_group) else { return Ok(()) };
-        let running = self.all.iter().filter_map(|slot| slot.running());
+        let running = self.all.iter().filter(|_| !self.is_group).filter_map(|slot| slot.running());
         for leftovers in running.flat_map(|running| running.broker.store().earlier_leftovers()) {
             self.delete(leftovers);
         }
+        self.replay_journal().await
+    }
+
+    /// Completes the reset, restore or seed whose journal the master has, if any.
+    async fn replay_journal(&self) -> Result<(), StartError> {
+        let master = self.broker_of(Which::Master).filter(|_| !self.is_group);
+        let Some(broker) = master else { return Ok(()) };
+        // Taken first, because a replacement that is under way has a journal too.
+        let _exclusive = self.server_clock.exclusive().await;
         let failed = |cause: CodedText| {
             let remedy = "; delete the file to start with the incomplete state";
             let action = "complete the interrupted reset or restore of";
@@ -163,8 +171,7 @@ impl BrokerSlots {
         let interrupted = interrupted.await.map_err(failed)?;
         let Some(replacement) = interrupted else { return Ok(()) };
         let messages = replacement.snapshot.as_deref().map_or(0, Snapshot::messages);
-        tracing::warn!(messages, "the server stopped during a reset or restore; completing it now");
-        let _exclusive = self.server_clock.exclusive().await;
+        tracing::warn!(messages, "the broker stopped during a reset or restore; completing it now");
         if let Some(skew_ms) = replacement.skew_ms {
             self.server_clock.return_to(skew_ms).await.map_err(failed)?;
         }
@@ -413,7 +420,15 @@ impl Control for Arc<BrokerSlots> {
     }
 
     fn start_broker(&self, which: Which) -> Outcome<'_, ()> {
-        Box::pin(self.start_now(which))
+        Box::pin(async move {
+            self.start_now(which).await?;
+            if which != Which::Master || !self.broker_of(which).is_some_and(|it| it.journal_path().exists()) {
+                return Ok(());
+            }
+            let slots = self.clone();
+            let replay = async move { slots.replay_journal().await.map_err(CodedText::of_error) };
+            self.to_the_end("complete a restore", replay).await
+        })
     }
 
     fn broker_address(&self, which: Which) -> Option<String> {

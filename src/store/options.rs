@@ -113,6 +113,11 @@ impl Default for StoreOptions {
 }
 
 impl StoreOptions {
+    /// Returns the file that exists while a reset or restore is unfinished.
+    pub(crate) fn restore_journal(&self) -> PathBuf {
+        self.root.join("restore.journal")
+    }
+
     /// Returns the defaults with every path below `root`.
     pub fn at(root: &Path) -> Self {
         const MINUTE: u64 = 60_000;

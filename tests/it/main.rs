@@ -86,6 +86,7 @@ mod teaching;
 mod terminal;
 mod tidy;
 mod tools;
+mod unfinished_restore;
 mod updates;
 mod user_text;
 mod verdicts;

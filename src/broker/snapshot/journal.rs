@@ -23,7 +23,6 @@ use crate::wire::body::pop::SetMessageRequestModeRequestBody;
 use crate::wire::body::topic::TopicConfig;
 use crate::wire::message::MessageRecord;
 
-const FILE: &str = "restore.journal";
 /// The format of a journal that holds all its records.
 const FORMAT_WHOLE: &str = "rmq-lite restore journal 1";
 /// The format of a journal with `stretches`.
@@ -70,7 +69,7 @@ struct Tables {
 
 /// Returns where the journal of a store is.
 pub(super) fn path(store: &MessageStore) -> PathBuf {
-    store.options().root.join(FILE)
+    store.options().restore_journal()
 }
 
 /// Writes the journal; returns once it is on the disk.

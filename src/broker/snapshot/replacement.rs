@@ -139,9 +139,24 @@ impl Broker {
         journal::read(&self.store)
     }
 
-    /// Keeps the part of the log that an interrupted replacement needs. Call before the store starts.
-    pub(in crate::broker) fn pin_interrupted_replacement(&self) {
-        journal::pin_records(&self.store);
+    /// If a replacement was interrupted, keeps the part of the log that it needs, and rejects the messages that it would
+    /// discard. Call before the store starts.
+    pub(in crate::broker) fn guard_interrupted_replacement(&self) {
+        if self.journal_path().exists() {
+            journal::pin_records(&self.store);
+            self.reject_sends_until_replaced(coded!(
+                "broker-stopped-meanwhile",
+                "the broker stopped before its end"
+            ));
+        }
+    }
+
+    fn reject_sends_until_replaced(&self, cause: CodedText) {
+        self.store.set_unfinished_restore(Some(coded!(
+            "restore-unfinished",
+            "a reset or restore failed ({cause}); repeat it, or restart the server to complete it",
+            cause
+        )));
     }
 
     /// Returns where the journal is.
@@ -193,11 +208,7 @@ impl Broker {
         }
         let leftovers = changed.inspect_err(|cause| {
             if replacement.is_durable {
-                self.store.set_unfinished_restore(Some(coded!(
-                    "restore-unfinished",
-                    "a reset or restore failed ({cause}); repeat it, or restart the server to complete it",
-                    cause = CodedText::of_error(cause)
-                )));
+                self.reject_sends_until_replaced(CodedText::of_error(cause));
             }
         })?;
         self.topics_saving.soon();

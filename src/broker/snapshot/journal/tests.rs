@@ -127,6 +127,11 @@ async fn files_that_a_journal_needs_are_kept_until_it_is_gone() {
     drop(snapshot);
     let kit = kit.killed().await;
     assert_eq!(expire(&kit), 0);
+    let rejected = kit.client().await.send_message("T", 0, "would be discarded", "").await;
+    assert!(
+        rejected.remark.as_deref().is_some_and(|remark| remark.contains("a reset or restore failed")),
+        "{rejected:?}"
+    );
     assert!(complete(&kit));
     assert_eq!(numbers(&kit, "T"), Vec::from_iter(0..40));
     assert!(expire(&kit) > 0);
