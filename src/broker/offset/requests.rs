@@ -82,7 +82,12 @@ pub(in crate::broker) fn update_consumer_offset(
     if is_stale || !broker.offsets.commit(&consumer_group, &topic, queue_id, offset) {
         return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
     }
-    broker.events.committed(broker.clock.now_ms(), queue, offset, stored);
+    // An offset from before a restore is ignored without an error.
+    let is_ignored =
+        stored > Some(offset) && broker.offsets.query(&consumer_group, &topic, queue_id) == stored;
+    if !is_ignored {
+        broker.events.committed(broker.clock.now_ms(), queue, offset, stored);
+    }
     if call.oneway {
         broker.saving.soon();
         return Outcome::Now(Ok(Reply::success()));

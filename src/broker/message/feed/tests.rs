@@ -114,6 +114,25 @@ async fn repeated_commit_is_no_event_for_a_new_reader() {
     assert_eq!(told(&mut feed, &kit), ["offset passed K4"], "a first commit that is no repetition");
 }
 
+#[tokio::test]
+async fn commit_from_before_a_restore_is_no_event() {
+    let kit = Kit::start(&[]).await;
+    kit.broker.topics.create_in_send("TBW102", "T", 1).unwrap();
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    kit.put("T", 0, &["one", "two"], "");
+    let commit =
+        |offset| [("consumerGroup", "g"), ("topic", "T"), ("queueId", "0"), ("commitOffset", offset)];
+    done(&mut client, request::UPDATE_CONSUMER_OFFSET, &commit("2")).await;
+    drop(kit.broker.restore(&kit.broker.take_snapshot()).unwrap());
+    let mut feed = Feed::new(&kit.broker, interest(None, None, Some("offset passed")), None);
+    for offset in ["2", "4"] {
+        done(&mut client, request::UPDATE_CONSUMER_OFFSET, &commit(offset)).await;
+        assert_eq!(kit.committed_offset("g", "T", 0), Some(QueueOffset(4)));
+        assert_eq!(told(&mut feed, &kit), [""; 0], "{offset}");
+    }
+}
+
 /// A listener is woken by a message and by an event. It gets only what it asked for, also where the message is being retried.
 #[tokio::test]
 async fn only_what_is_asked_for() {
