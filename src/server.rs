@@ -283,6 +283,7 @@ impl Server {
             server_clock,
             life: back.clone(),
             start_faults: ArcSwap::default(),
+            applying: tokio::sync::Mutex::default(),
             seed_file: seed_file.map(Arc::new),
             is_durable: store::temporary::Directory::of(&settings.data_dir).is_none(),
         });

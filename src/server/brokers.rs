@@ -53,6 +53,8 @@ pub(super) struct BrokerSlots {
     pub(super) grpc: Option<String>,
     /// Whether the data must survive a crash.
     pub(super) is_durable: bool,
+    /// Held while a reset or restore keeps the master's store open, even if that broker is stopped meanwhile.
+    pub(super) applying: tokio::sync::Mutex<()>,
 }
 
 impl BrokerSlots {
@@ -205,6 +207,7 @@ impl BrokerSlots {
 
     /// Applies a replacement whose journal is written.
     async fn apply(&self, replacement: Arc<Replacement>) -> Result<i64, CodedText> {
+        let _applying = self.applying.lock().await;
         // The same broker throughout: the journal must be removed even if that is stopped meanwhile.
         let stopped = || {
             coded!(
@@ -337,6 +340,9 @@ impl BrokerSlots {
 
     async fn start_now(&self, which: Which) -> Result<(), CodedText> {
         let slot = self.of(which).cloned().ok_or_else(|| which.not_found())?;
+        if which == Which::Master {
+            drop(self.applying.lock().await);
+        }
         let (done, over) = oneshot::channel();
         self.life.spawn("start a broker", async move {
             let _ = done.send(slot.start().await.map_err(CodedText::of_error));
@@ -420,14 +426,14 @@ impl Control for Arc<BrokerSlots> {
     }
 
     fn start_broker(&self, which: Which) -> Outcome<'_, ()> {
-        Box::pin(async move {
-            self.start_now(which).await?;
-            if which != Which::Master || !self.broker_of(which).is_some_and(|it| it.journal_path().exists()) {
-                return Ok(());
+        let slots = self.clone();
+        self.to_the_end("start a broker on request", async move {
+            slots.start_now(which).await?;
+            let master = slots.broker_of(which).filter(|_| which == Which::Master);
+            if master.is_some_and(|master| master.journal_path().exists()) {
+                slots.replay_journal().await.map_err(CodedText::of_error)?;
             }
-            let slots = self.clone();
-            let replay = async move { slots.replay_journal().await.map_err(CodedText::of_error) };
-            self.to_the_end("complete a restore", replay).await
+            Ok(())
         })
     }
 

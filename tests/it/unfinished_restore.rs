@@ -42,6 +42,29 @@ async fn restart_of_the_master_completes_it() {
     }
 }
 
+/// The restore waits for the lagging slave, and keeps the stopped master's store open meanwhile.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn start_of_the_master_waits_for_one_that_is_running() {
+    let server = after_failed_restore(&["--slave"]).await;
+    server.post("restore", json!({"name": "a"})).await;
+    server.post("replication", json!({"lag_ms": 60_000})).await;
+    server.send("T", 0, "not replicated", &[]).await;
+    let restart = async {
+        let journal = server.store().join("restore.journal");
+        for _ in 0..10_000 {
+            if journal.exists() {
+                break;
+            }
+            server.get("clock").await;
+        }
+        for action in ["stop", "start"] {
+            server.post("replication", json!({action: "master"})).await;
+        }
+    };
+    tokio::join!(server.try_http("POST", "restore", json!({"name": "a"}).to_string()), restart);
+    assert_eq!(server.get("topics/T").await["messages"], MESSAGES);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn store_commands_and_raft_say_so() {
     const REASON: &str = "stopped during a reset or restore";
