@@ -171,7 +171,9 @@ fn field(stat: &str, number: usize) -> Option<&str> {
 
 /// Returns the clock ticks from the boot to the start of a process; `None` for a zombie.
 fn start_of(stat: &str) -> Option<&str> {
-    field(stat, 22).filter(|_| !matches!(field(stat, 3), Some("Z" | "X")))
+    // The main thread becomes a zombie at once, but the process keeps its locks and ports until its last thread has ended.
+    let has_ended = matches!(field(stat, 3), Some("Z" | "X")) && matches!(field(stat, 20), Some("0" | "1"));
+    field(stat, 22).filter(|_| !has_ended)
 }
 
 fn kib_of(text: &str, label: &str) -> Option<u64> {
@@ -205,5 +207,10 @@ mod tests {
         assert_eq!(start_of(&format!("7 (a) Z (b) S {fields}")), Some("4711"));
         assert_eq!(start_of(&format!("7 (a) S (b) Z {fields}")), None);
         assert_eq!(start_of("7"), None);
+    }
+
+    #[test]
+    fn process_runs_until_its_last_thread_has_ended() {
+        assert_eq!(start_of("7 (a) Z 1 1 1 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 2 0 4711 0 0"), Some("4711"));
     }
 }
