@@ -104,6 +104,18 @@ impl Position {
     }
 }
 
+/// What has become of a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Commit {
+    Stored {
+        replaced: Option<QueueOffset>,
+    },
+    /// It is from before a restore, and is dropped without an error.
+    Ignored,
+    /// A reset waits for the consumer's next pull.
+    Rejected,
+}
+
 /// Where a pull must go on instead of where it asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moved {
@@ -180,27 +192,33 @@ impl ConsumerOffsets {
 
     /// Sets the offset of the next message to consume; it may go back. False, and no change, while a reset waits.
     pub fn commit(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
-        if is_lite(topic) {
+        self.apply_commit((group, topic, queue_id), offset) != Commit::Rejected
+    }
+
+    fn apply_commit(&self, (group, topic, queue_id): (&str, &str, i32), offset: QueueOffset) -> Commit {
+        let commit = if is_lite(topic) {
             let mut lite = self.lite.lock();
-            let is_taken = !lite.is_reset(group, topic);
-            if is_taken && lite.set(group, topic, offset.0) {
-                self.changed();
+            if lite.is_reset(group, topic) {
+                return Commit::Rejected;
             }
-            return is_taken;
-        }
-        let taken = self.with(group, topic, |progress| {
-            if progress.resets.contains_key(&queue_id) {
-                return None;
-            }
-            if progress.restored.get(&queue_id).is_some_and(|restored| offset.0 < *restored) {
-                return Some(false);
-            }
-            Some(progress.committed.insert(queue_id, offset.0) != Some(offset.0))
-        });
-        if taken == Some(true) {
+            let replaced = lite.get(group, topic).map(QueueOffset);
+            lite.set(group, topic, offset.0);
+            Commit::Stored { replaced }
+        } else {
+            self.with(group, topic, |progress| {
+                if progress.resets.contains_key(&queue_id) {
+                    return Commit::Rejected;
+                }
+                if progress.restored.get(&queue_id).is_some_and(|restored| offset.0 < *restored) {
+                    return Commit::Ignored;
+                }
+                Commit::Stored { replaced: progress.committed.insert(queue_id, offset.0).map(QueueOffset) }
+            })
+        };
+        if matches!(commit, Commit::Stored { replaced } if replaced != Some(offset)) {
             self.changed();
         }
-        taken.is_some()
+        commit
     }
 
     /// Returns where the group continues: at a reset that waits, else at the committed offset.
@@ -389,10 +407,11 @@ impl ConsumerOffsets {
         commit: Option<QueueOffset>,
         next: Option<QueueOffset>,
     ) -> Option<Moved> {
-        self.pull_by(None, (group, topic, queue_id), from, commit, next)
+        self.pull_by(None, (group, topic, queue_id), from, commit, next).err()
     }
 
-    /// Does the same for the connection with the number `peer`, whose commits count again afterwards.
+    /// Does the same for the connection with the number `peer`, whose commits count again afterwards. Unless the pull is
+    /// moved, returns the offset that its commit has replaced.
     pub(super) fn pull_by(
         &self,
         peer: Option<u64>,
@@ -400,27 +419,29 @@ impl ConsumerOffsets {
         from: QueueOffset,
         commit: Option<QueueOffset>,
         next: Option<QueueOffset>,
-    ) -> Option<Moved> {
+    ) -> Result<Option<QueueOffset>, Moved> {
         if is_lite(topic) {
             let reset = self.take_reset(group, topic, queue_id);
-            let reset = reset.filter(|to| Reset { to: to.0, first_in_flight: None }.moves(from, commit));
-            if let Some(commit) = commit.filter(|_| reset.is_none()) {
-                self.commit(group, topic, queue_id, commit);
+            if let Some(to) = reset.filter(|to| Reset { to: to.0, first_in_flight: None }.moves(from, commit))
+            {
+                return Err(Moved::ByReset(to));
             }
-            return reset.map(Moved::ByReset);
+            return Ok(match commit.map(|at| self.apply_commit((group, topic, queue_id), at)) {
+                Some(Commit::Stored { replaced }) => replaced,
+                _ => None,
+            });
         }
-        let (moved, changed) = self.with(group, topic, |progress| {
+        let replaced = self.with(group, topic, |progress| {
             // Nearly always there is no reset.
             let reset = if progress.resets.is_empty() { None } else { progress.resets.remove(&queue_id) };
             if let Some(reset) = reset.filter(|reset| reset.moves(from, commit)) {
-                return (Some(Moved::ByReset(QueueOffset(reset.to))), false);
+                return Err(Moved::ByReset(QueueOffset(reset.to)));
             }
             if progress.told.get(&queue_id).is_some_and(|told| Some(told.peer) == peer) {
                 progress.told.remove(&queue_id);
             }
-            let moved = progress.take_restored(queue_id, from);
-            if moved.is_some() {
-                return (moved, false);
+            if let Some(moved) = progress.take_restored(queue_id, from) {
+                return Err(moved);
             }
             if let Some(next) = next {
                 progress.pulled.insert(queue_id, next.0);
@@ -428,12 +449,12 @@ impl ConsumerOffsets {
             if commit.is_none() && !progress.committed.contains_key(&queue_id) {
                 progress.begun.entry(queue_id).or_insert(from.0);
             }
-            (None, commit.is_some_and(|at| progress.committed.insert(queue_id, at.0) != Some(at.0)))
-        });
-        if changed {
+            Ok(commit.and_then(|at| progress.committed.insert(queue_id, at.0)).map(QueueOffset))
+        })?;
+        if replaced != commit {
             self.changed();
         }
-        moved
+        Ok(replaced)
     }
 
     /// Returns the topics in which a group has committed offsets.
@@ -794,10 +815,10 @@ mod tests {
         let (offsets, queue) = (ConsumerOffsets::default(), ("g", "T", 0));
         let (from, to) = (QueueOffset(10), QueueOffset(0));
         offsets.note_told("g", "T", 0, ToldReset { peer: 1, from, to, at_ms: 0 });
-        offsets.pull_by(Some(2), queue, to, None, None);
+        offsets.pull_by(Some(2), queue, to, None, None).unwrap();
         assert!(offsets.predates_reset(queue, 1, from, TAKE_OVER_MS - 1));
         assert!(!offsets.predates_reset(queue, 1, from, TAKE_OVER_MS));
-        offsets.pull_by(Some(1), queue, to, None, None);
+        offsets.pull_by(Some(1), queue, to, None, None).unwrap();
         assert!(!offsets.predates_reset(queue, 1, from, 0));
     }
 

@@ -120,18 +120,19 @@ fn start(
     let commit = commits.then_some(QueueOffset(header.commit_offset));
     let next = answers.then_some(found.next_begin_offset);
     let queue = (&*pull.group, &*pull.topic, pull.queue_id);
-    let stored = commit.and_then(|_| broker.offsets.query(&pull.group, &pull.topic, pull.queue_id));
-    let moved = broker.offsets.pull_by(Some(pull.peer), queue, pull.offset, commit, next);
-    if let Some(moved) = moved {
-        if let Moved::ByReset(to) = moved {
-            let reset =
-                ToldReset { peer: pull.peer, from: pull.offset, to, at_ms: broker.clock.liveness_ms() };
-            broker.offsets.note_told(&pull.group, &pull.topic, pull.queue_id, reset);
+    let replaced = match broker.offsets.pull_by(Some(pull.peer), queue, pull.offset, commit, next) {
+        Ok(replaced) => replaced,
+        Err(moved) => {
+            if let Moved::ByReset(to) = moved {
+                let reset =
+                    ToldReset { peer: pull.peer, from: pull.offset, to, at_ms: broker.clock.liveness_ms() };
+                broker.offsets.note_told(&pull.group, &pull.topic, pull.queue_id, reset);
+            }
+            return Ok(Outcome::Now(Ok(pull.moved_reply(broker, moved))));
         }
-        return Ok(Outcome::Now(Ok(pull.moved_reply(broker, moved))));
-    }
+    };
     if let Some(offset) = commit {
-        broker.events.committed(pull.came_ms, queue, offset, stored);
+        broker.events.committed(pull.came_ms, queue, offset, replaced);
         broker.saving.soon();
     }
     if answers {

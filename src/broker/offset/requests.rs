@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::Commit;
 use super::commit::{self, CommitRequestHeader};
 use crate::broker::table_version::Conditional;
 use crate::broker::{Broker, OFFSETS_FILE};
@@ -78,15 +79,14 @@ pub(in crate::broker) fn update_consumer_offset(
     let queue = (&*consumer_group, &*topic, queue_id);
     let is_stale = reason.is_none()
         && broker.offsets.predates_reset(queue, call.peer.id(), offset, broker.clock.liveness_ms());
-    let stored = broker.offsets.query(&consumer_group, &topic, queue_id);
-    if is_stale || !broker.offsets.commit(&consumer_group, &topic, queue_id, offset) {
-        return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
-    }
-    // An offset from before a restore is ignored without an error.
-    let is_ignored =
-        stored > Some(offset) && broker.offsets.query(&consumer_group, &topic, queue_id) == stored;
-    if !is_ignored {
-        broker.events.committed(broker.clock.now_ms(), queue, offset, stored);
+    match if is_stale { Commit::Rejected } else { broker.offsets.apply_commit(queue, offset) } {
+        Commit::Stored { replaced } => {
+            broker.events.committed(broker.clock.now_ms(), queue, offset, replaced);
+        }
+        Commit::Ignored => {}
+        Commit::Rejected => {
+            return Outcome::Now(Ok(Reply::success().remark("Offset has been previously reset")));
+        }
     }
     if call.oneway {
         broker.saving.soon();
