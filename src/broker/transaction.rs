@@ -585,25 +585,23 @@ impl Broker {
         self.transactions.lock().table.unanswered()
     }
 
-    /// Returns half messages about which a producer was asked at least `silence_ms` ago and has not answered, at most `max`;
-    /// each with the question.
-    pub(super) fn silent_questions(&self, silence_ms: i64, max: usize) -> Vec<(Half, Question)> {
-        let before_ms = self.clock.liveness_ms() - silence_ms;
-        let state = self.transactions.lock();
-        let old = state.table.questions().filter(|(_, question)| question.at_ms <= before_ms);
-        old.take(max).map(|(half, question)| (half.clone(), question)).collect()
-    }
-
-    /// Returns all of [`Self::silent_questions`] that may be for one of the topics.
-    pub(super) fn silent_questions_for(
+    /// Returns half messages about which a producer was asked at least `silence_ms` ago and has not answered, each with the
+    /// question: all that may be for one of `topics`, or without topics the first `max`.
+    pub(super) fn silent_questions(
         &self,
         silence_ms: i64,
-        topics: &BTreeSet<String>,
+        topics: Option<&BTreeSet<String>>,
+        max: usize,
     ) -> Vec<(Half, Question)> {
         let before_ms = self.clock.liveness_ms() - silence_ms;
-        let state = self.transactions.lock();
-        let old = state.table.questions_for(topics).filter(|(_, question)| question.at_ms <= before_ms);
-        old.map(|(half, question)| (half.clone(), question)).collect()
+        let silent = |(half, question): (&Half, Question)| {
+            (question.at_ms <= before_ms).then(|| (half.clone(), question))
+        };
+        let table = &self.transactions.lock().table;
+        match topics {
+            Some(topics) => table.questions_for(topics).filter_map(silent).collect(),
+            None => table.questions().filter_map(silent).take(max).collect(),
+        }
     }
 
     /// Forgets the last sender of a group's half messages when it unregisters, so that it is not asked any more.

@@ -90,11 +90,7 @@ pub(super) fn check_unanswered(look: &Look<'_>) -> Vec<Symptom> {
     let broker = look.broker;
     let mut all: BTreeMap<(String, u64), Symptom> = BTreeMap::new();
     let topics = checked_topics(look);
-    let questions = match topics {
-        Some(topics) => broker.silent_questions_for(SILENCE_MS, topics),
-        None => broker.silent_questions(SILENCE_MS, HALVES_MAX),
-    };
-    for (half, question) in questions {
+    for (half, question) in broker.silent_questions(SILENCE_MS, topics, HALVES_MAX) {
         let Ok(Some(bytes)) = broker.store.read_record(PhysicalOffset(half.physical_offset)) else {
             continue;
         };
