@@ -1,6 +1,7 @@
 //! Snapshot, restore, export, seed and reset are atomic and lose nothing that was acknowledged.
 
 use std::fmt::Write as _;
+use std::path::PathBuf;
 use std::process::Command as Program;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -120,6 +121,19 @@ async fn queue_offsets_continue_after_a_reset_and_a_kill() {
     assert_eq!(received(&server, "T", "new").await, ["delayed", "new"]);
 }
 
+/// Posts a seed or restore, and kills the server once its journal exists or it has finished. Returns the journal's path.
+fn kill_during(server: &mut Process, path: &'static str, body: String) -> PathBuf {
+    let (web, journal) = (server.web(), server.store().join("restore.journal"));
+    let request = tokio::spawn(async move { process::http(&web, "POST", path, body).await });
+    let began = Instant::now();
+    while !journal.exists() && !request.is_finished() {
+        assert!(began.elapsed() < LIMIT * 3, "the {path} does not begin");
+        std::thread::yield_now();
+    }
+    server.kill();
+    journal
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_start_completes_a_restore_that_was_killed() {
     const MESSAGES: usize = 10_000;
@@ -127,14 +141,7 @@ async fn next_start_completes_a_restore_that_was_killed() {
     server.send("before", 0, "x", &[]).await;
     let file = seed_of(MESSAGES, "x")
         + r#"{"kind": "offset", "topic": "T", "group": "g", "queueId": 0, "offset": 9990}"#;
-    let (web, journal) = (server.web(), server.store().join("restore.journal"));
-    let seeding = tokio::spawn(async move { process::http(&web, "POST", "seed", file).await });
-    let began = Instant::now();
-    while !journal.exists() && !seeding.is_finished() {
-        assert!(began.elapsed() < LIMIT * 3, "the seed does not begin");
-        std::thread::yield_now();
-    }
-    server.kill();
+    let journal = kill_during(&mut server, "seed", file);
     let was_interrupted = journal.exists();
     server.start_again().await;
     assert_eq!(server.get("topics/T").await["messages"], MESSAGES);
@@ -155,15 +162,7 @@ async fn next_start_completes_a_snapshot_restore_that_was_killed() {
         assert_eq!(popped.len(), 1);
         server.post("snapshot", json!({"name": "a"})).await;
         server.send("later", 0, "x", &[]).await;
-        let (web, journal) = (server.web(), server.store().join("restore.journal"));
-        let body = json!({"name": "a"}).to_string();
-        let restoring = tokio::spawn(async move { process::http(&web, "POST", "restore", body).await });
-        let began = Instant::now();
-        while !journal.exists() && !restoring.is_finished() {
-            assert!(began.elapsed() < LIMIT * 3, "the restore does not begin");
-            std::thread::yield_now();
-        }
-        server.kill();
+        let journal = kill_during(&mut server, "restore", json!({"name": "a"}).to_string());
         server.start_again().await;
         assert_eq!(server.get("topics/T").await["messages"], MESSAGES, "{flags:?}");
         assert_eq!(server.get("transactions").await["total"], 1, "{flags:?}");

@@ -169,7 +169,7 @@ fn field(stat: &str, number: usize) -> Option<&str> {
     stat.rsplit_once(") ")?.1.split(' ').nth(number - 3)
 }
 
-/// Returns the clock ticks from the boot to the start of a process; `None` for a zombie.
+/// Returns the clock ticks from the boot to the start of a process; `None` once all its threads have ended.
 fn start_of(stat: &str) -> Option<&str> {
     // The main thread becomes a zombie at once, but the process keeps its locks and ports until its last thread has ended.
     let has_ended = matches!(field(stat, 3), Some("Z" | "X")) && matches!(field(stat, 20), Some("0" | "1"));
