@@ -39,7 +39,10 @@ pub(super) fn print_report(report: &Report) {
 
 fn verdict(report: &Report) -> String {
     if report.clean {
-        return "clean: no problems found".to_owned();
+        return match report.findings.len() as u64 + report.more_findings {
+            0 => "clean: no problems found".to_owned(),
+            notes => format!("clean: no damage found, but see the {} above", counted(notes, "note")),
+        };
     }
     let lost: i64 = report.bad_ranges.iter().map(|range| range.to - range.from).sum();
     let mut text = format!("found {}", counted(report.damages, "problem"));
