@@ -370,6 +370,8 @@ impl Broker {
             if broker.offsets.version() != loaded {
                 broker.offsets.save(&broker.config_dir.join(OFFSETS_FILE), &broker.store)?;
             }
+        } else {
+            broker.abandon_interrupted_replacement()?;
         }
         let known_until = broker.slave().map(|slave| slave.load_topics_at(&broker));
         broker.adopt_topics_of_the_store(known_until.unwrap_or_default());

@@ -72,7 +72,7 @@ async fn store_commands_and_raft_say_so() {
     server.stop();
     let (home, folder) = (Home::new(), server.folder.path().display().to_string());
     let checked = home.says(&format!("rmq-lite store check '{folder}/data'"));
-    assert!(checked.contains(REASON), "{checked}");
+    assert!(checked.contains(REASON) && checked.ends_with(" notes above\n"), "{checked}");
     for line in [
         format!("rmq-lite store export '{folder}/data' -o '{folder}/export'"),
         format!("rmq-lite store import '{folder}/export' '{folder}/data'"),
@@ -86,4 +86,19 @@ async fn store_commands_and_raft_say_so() {
     }
     server.start_again().await;
     assert_eq!(server.bodies("T").await.len(), MESSAGES);
+}
+
+/// An earlier release let such a store join a Raft group, and any store can be configured as a slave.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slave_or_raft_member_abandons_it() {
+    let journal = std::fs::read(after_failed_restore(&[]).await.store().join("restore.journal")).unwrap();
+    for (flags, store) in [(&["--slave"][..], "data/slave"), (&["--raft", "3"], "data/broker")] {
+        let mut server = Process::start(flags).await;
+        server.stop();
+        let path = server.folder.path().join(store).join("restore.journal");
+        std::fs::write(&path, &journal).unwrap();
+        server.start_again().await;
+        assert!(!path.exists(), "{flags:?}");
+        assert!(server.log().contains("was interrupted and stays incomplete"), "{}", server.log());
+    }
 }

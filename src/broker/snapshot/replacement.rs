@@ -151,6 +151,19 @@ impl Broker {
         }
     }
 
+    /// Removes the journal from the store of a slave or Raft member. They never replay it, and a later start as a standalone
+    /// master would discard all that they have stored meanwhile.
+    pub(in crate::broker) fn abandon_interrupted_replacement(&self) -> Result<(), store::Error> {
+        if !self.journal_path().exists() {
+            return Ok(());
+        }
+        tracing::warn!(
+            store = %self.store.options().root.display(),
+            "a reset or restore of this store was interrupted and stays incomplete, because the broker is no longer a standalone master"
+        );
+        journal::remove(&self.store)
+    }
+
     fn reject_sends_until_replaced(&self, cause: CodedText) {
         self.store.set_unfinished_restore(Some(coded!(
             "restore-unfinished",
