@@ -114,7 +114,7 @@ export const doctor = {
   'remedy-rename-broadcasting-consumer': '广播消费者把位点保存在本地文件中；请换用新的组名并设置 CONSUME_FROM_FIRST_OFFSET 后重启',
   'remedy-rewind-stale-consumer': '请用 `rmq-lite offset reset --topic {topic} --to earliest {group_argument}` 重新获取这些消息；下次清空服务前请先停止消费者',
   'last-failed-clients': '（最近失败的客户端：{clients}）',
-  'retries-fail': '消费者组“{group}”消费主题“{topic}”的消息 {id} 已失败 {times} 次{clients}；共有 {messages}至少失败了 {threshold} 次',
+  'retries-fail': '消费者组“{group}”消费主题“{topic}”的消息 {id} 已失败 {times} 次{clients}；至少有 {messages}已失败 {threshold} 次或以上',
   'remedy-read-consumer-log': '请在消费者日志中查找原因；不可能成功的消息应记录后确认，而不是重试',
   'dead-letters': '消费者组“{group}”有 {messages}进入了死信队列“{dlq}”',
   'remedy-resend-dead-letters': '用 `rmq-lite dlq show {group_argument}` 查看，修复消费者后用 `rmq-lite dlq resend {group_argument}` 重新发送',

@@ -456,9 +456,11 @@ impl<'a> Look<'a> {
     /// Says whether findings about a group and a topic can matter. A check that does not start from [`Look::groups`] asks this
     /// before it applies a limit.
     fn concerns(&self, group: &str, topic: &str) -> bool {
-        self.focus.as_ref().is_none_or(|topics| {
-            topics.contains(topic) || self.groups.binary_search_by(|known| known.as_str().cmp(group)).is_ok()
-        })
+        self.concerns_group(group) || self.focus.as_ref().is_some_and(|topics| topics.contains(topic))
+    }
+
+    fn concerns_group(&self, group: &str) -> bool {
+        self.focus.is_none() || self.groups.binary_search_by(|known| known.as_str().cmp(group)).is_ok()
     }
 
     /// Returns a group that is online; after the end of the clients as it was before.

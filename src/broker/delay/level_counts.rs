@@ -43,6 +43,30 @@ impl LevelCounts {
         update(broker, levels, counts);
         read(counts)
     }
+
+    /// Returns the level and queue offset of up to `max` messages for each of some topics, those with the longest delay first.
+    pub(crate) fn find(
+        &self,
+        broker: &Broker,
+        is_meant: &dyn Fn(&str) -> bool,
+        max: usize,
+    ) -> Vec<(i32, i64)> {
+        let (levels, counts) = &mut *self.0.lock();
+        update(broker, levels, counts);
+        let meant = counts.0.iter().filter(|(topic, _)| is_meant(topic));
+        let mut left: HashMap<&str, usize> =
+            meant.map(|(topic, (_, count))| (&**topic, max.min(*count))).collect();
+        let total = left.values().sum();
+        let all = levels.iter().rev().flat_map(|(level, waiting)| {
+            (waiting.from..).zip(&waiting.topics).map(move |(offset, topic)| (*level, offset, topic))
+        });
+        let found = all.filter_map(|(level, offset, topic)| {
+            let left = left.get_mut(topic.as_ref()?.as_str())?;
+            *left = left.checked_sub(1)?;
+            Some((level, offset))
+        });
+        found.take(total).collect()
+    }
 }
 
 fn update(broker: &Broker, levels: &mut BTreeMap<i32, Level>, counts: &mut TopicCounts) {

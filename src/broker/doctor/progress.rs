@@ -19,8 +19,8 @@ use rmq_lite_text::{CodedText, coded};
 
 /// Failures after which a message will hardly succeed.
 const FAILURES: i32 = 3;
-/// Retries that are looked at.
-const RETRIES_MAX: usize = 200;
+/// Most retries of a group that are read.
+pub(super) const RETRIES_MAX: usize = 200;
 /// Clients that are named as those that failed.
 const CLIENTS_MAX: usize = 5;
 
@@ -148,11 +148,9 @@ pub(super) fn offset_outside_queue(look: &Look<'_>) -> Vec<Symptom> {
 pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
     // How often each message has failed, and what it is; by group.
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
-    for delayed in look.broker.delayed_messages(RETRIES_MAX).messages {
-        // A popped one is still in its retry topic, and is found there.
-        if let Some(group) =
-            delayed.group.filter(|group| !delayed.popped && look.concerns(group, &delayed.message.topic))
-        {
+    // A popped one is still in its retry topic, and is found there.
+    for delayed in look.broker.waiting_retries(&|group| look.concerns_group(group), RETRIES_MAX) {
+        if let Some(group) = delayed.group {
             failing.entry(group).or_default().push((
                 delayed.times,
                 delayed.message.id,
@@ -182,7 +180,7 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             detail: coded!(
                 "retries-fail",
                 "group \"{group}\" has failed {times} times to consume message {id} from topic \
-                 \"{topic}\"{clients}; {messages} failed {threshold} times or more",
+                 \"{topic}\"{clients}; at least {messages} failed {threshold} times or more",
                 group,
                 times,
                 id,

@@ -458,7 +458,8 @@ async fn groups_that_do_not_finish() {
     let beginning =
         "group \"g\" has failed 3 times to consume message K3 from topic \"T\" (recently on \"127.0.0.1:";
     assert!(
-        failing[0].starts_with(beginning) && failing[0].ends_with("; 1 message failed 3 times or more"),
+        failing[0].starts_with(beginning)
+            && failing[0].ends_with("; at least 1 message failed 3 times or more"),
         "{failing:?}"
     );
     client.send_back(before, "-1").await;

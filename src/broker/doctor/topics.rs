@@ -22,8 +22,6 @@ const SIZES_MAX: usize = 1_000;
 const NEAR_PER_CENT: i64 = 80;
 /// How far a client's clock may be ahead, milliseconds.
 const AHEAD_MS: i64 = 5_000;
-/// Messages that wait for their time or their decision, among which those for a topic are looked for.
-const WAITING_MAX: usize = 1_000;
 
 /// Who uses a topic.
 pub(super) struct Use {
@@ -136,15 +134,8 @@ impl Look<'_> {
         let mut empty: Vec<_> =
             self.uses().iter().filter(|it| it.is_empty && !it.readers.is_empty()).collect();
         if !empty.is_empty() {
-            let (delayed, half) =
-                (self.broker.delayed_messages(WAITING_MAX), self.broker.half_messages(WAITING_MAX));
-            let waiting: BTreeSet<String> = delayed
-                .messages
-                .into_iter()
-                .map(|delayed| delayed.message.topic)
-                .chain(half.messages.into_iter().map(|half| half.message.topic))
-                .collect_tree();
-            empty.retain(|it| !waiting.contains(&it.topic));
+            let delayed = self.broker.with_delayed(&empty.iter().map(|it| &*it.topic).collect_tree());
+            empty.retain(|it| !delayed.contains(&*it.topic) && !self.broker.has_undecided(&it.topic));
         }
         let (unread, budget) = (self.unread().map(|it| &*it.topic).collect::<Vec<_>>(), WorkBudget::new());
         let near = |topic: &str| {

@@ -1,6 +1,7 @@
 //! The findings for a failed assertion, on a server that earlier tests have filled.
 
 use super::*;
+use crate::broker::doctor::progress::RETRIES_MAX;
 use crate::broker::doctor::transactions::HALVES_MAX;
 use crate::broker::tests::kit::RawClient;
 use crate::store::tests::reads::count_reads;
@@ -62,6 +63,76 @@ async fn other_open_transactions_do_not_hide_one() {
     assert_eq!(topics_of(&kit, ID, Some("output"), None), ["output"]);
     // An `idle` without a topic waits for the transactions of all.
     assert_eq!(topics_of(&kit, ID, None, Some("reader")), ["earlier"]);
+}
+
+/// Sends a message that a group has failed to consume, as a client does when the broker does not take it back.
+async fn send_retry(client: &mut RawClient, group: &str, failures: i32, delay: &str) {
+    let properties = format!("RETRY_TOPIC\u{1}T\u{2}{delay}\u{2}");
+    let (topic, failures) = (format!("%RETRY%{group}"), failures.to_string());
+    let fields = [("a", group), ("b", &*topic), ("c", "TBW102"), ("d", "1"), ("e", "0"), ("f", "0")];
+    let more = [("g", "1"), ("h", "0"), ("i", &*properties), ("j", &*failures)];
+    let sent = client.call(request::SEND_MESSAGE_V2, &[&fields[..], &more].concat(), "failed").await;
+    assert_eq!(sent.code, 0, "{:?}", sent.remark);
+}
+
+fn failing_groups(findings: Vec<CodedFinding>) -> Vec<String> {
+    let failing = findings.into_iter().filter(|it| it.finding.id == "retries-fail");
+    failing.map(|it| it.finding.evidence["group"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn other_delayed_messages_do_not_hide_a_failing_retry() {
+    for delay in ["DELAY\u{1}16", "TIMER_DELAY_SEC\u{1}1800"] {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "T").await;
+        for _ in 0..RETRIES_MAX {
+            for earlier in ["DELAY\u{1}15\u{2}", "DELAY\u{1}18\u{2}", "TIMER_DELAY_SEC\u{1}900\u{2}"] {
+                assert_eq!(client.send_message("earlier", 0, "later", earlier).await.code, 0);
+            }
+        }
+        send_retry(&mut client, "g", 3, delay).await;
+        assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["g"], "{delay:?}");
+        assert_eq!(failing_groups(kit.broker.diagnose(Some("T"), None).findings), ["g"], "{delay:?}");
+    }
+}
+
+#[tokio::test]
+async fn other_retries_neither_hide_a_failing_one_nor_are_read_again() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    kit.broker.groups.get_or_create("earlier", true).unwrap();
+    for _ in 0..RETRIES_MAX {
+        send_retry(&mut client, "earlier", 4, "DELAY\u{1}18").await;
+    }
+    send_retry(&mut client, "g", 3, "DELAY\u{1}16").await;
+    let diagnose = || failing_groups(kit.broker.diagnose(None, Some("g")).findings);
+    assert_eq!(diagnose(), ["g"]);
+    assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["earlier", "g"]);
+    let (_, reads) = count_reads(diagnose);
+    assert!(reads < RETRIES_MAX / 10, "{reads}");
+    // The group's own first failures are due earlier.
+    for _ in 0..RETRIES_MAX {
+        send_retry(&mut client, "g", 1, "DELAY\u{1}15").await;
+    }
+    assert_eq!(diagnose(), ["g"]);
+}
+
+#[tokio::test]
+async fn a_topic_whose_first_message_waits_behind_many_is_not_empty() {
+    const HALF: &str = "TRAN_MSG\u{1}true\u{2}PGROUP\u{1}tx_p\u{2}UNIQ_KEY\u{1}K\u{2}";
+    for waiting in ["DELAY\u{1}18\u{2}", "TIMER_DELAY_SEC\u{1}3600\u{2}", HALF] {
+        let kit = Kit::start(&[]).await;
+        let mut client = kit.client().await;
+        client.join("c", "g", "output").await;
+        for _ in 0..HALVES_MAX {
+            assert_eq!(client.send_message("earlier", 0, "later", waiting).await.code, 0);
+        }
+        assert_eq!(topics_of(&kit, "empty-topic", Some("output"), None), ["output"], "{waiting:?}");
+        assert_eq!(client.send_message("output", 0, "later", waiting).await.code, 0);
+        assert_eq!(topics_of(&kit, "empty-topic", Some("output"), None), [""; 0], "{waiting:?}");
+    }
 }
 
 #[tokio::test]

@@ -2,12 +2,15 @@
 //!
 //! All of them read the store, and may wait for it.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::broker::delay::DuePosition;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::RETRY_PREFIX;
 use crate::broker::{Broker, transaction};
+use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::message::MessageRecord;
 
@@ -40,8 +43,26 @@ pub(crate) struct Scheduled {
 impl Broker {
     /// Counts the undecided half messages of a topic.
     pub(crate) fn undecided_for(&self, topic: &str) -> usize {
+        self.undecided(topic).count()
+    }
+
+    /// Says whether a topic has an undecided half message.
+    pub(crate) fn has_undecided(&self, topic: &str) -> bool {
+        self.undecided(topic).next().is_some()
+    }
+
+    fn undecided(&self, topic: &str) -> impl Iterator<Item = PhysicalOffset> {
         let halves = transaction::candidates_for(self, topic).into_iter();
-        halves.filter(|at| self.record_is(*at, |record| meant_for(record) == topic)).count()
+        halves.filter(move |at| self.record_is(*at, |record| meant_for(record) == topic))
+    }
+
+    /// Returns those of the topics that have a delayed message.
+    pub(crate) fn with_delayed<'t>(&self, topics: &BTreeSet<&'t str>) -> BTreeSet<&'t str> {
+        let timers = self.timers.by_topic_where(self, &|topic| topics.contains(topic));
+        self.level_counts.read(self, |levels| {
+            let has_any = |topic: &&str| levels.of(topic) + timers.get(*topic).unwrap_or(&0) > 0;
+            topics.iter().copied().filter(has_any).collect_tree()
+        })
     }
 
     /// Counts the delayed messages of one topic or of all, without retries.
