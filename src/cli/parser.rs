@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 
+use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Args as _, Command, CommandFactory as _};
 use rmq_lite_terminal::ServerFlags;
 use rmq_lite_terminal::access_flags::AccessFlags;
@@ -27,7 +28,26 @@ pub(super) fn matches(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let noun = words.get(1).and_then(|name| single_command(name.to_str()?));
     let parse = |program: Command| with_flags_before_variables(program, words).try_get_matches_from(words);
     let parsed = noun.and_then(|noun| parse(Command::new("rmq-lite").subcommand(noun)).ok());
-    parsed.map_or_else(|| parse(command()), Ok)
+    parsed.map_or_else(|| parse(command()).map_err(|error| with_port_flags(error, words)), Ok)
+}
+
+/// Suggests the command's port flags for `--port`. Clap would suggest `--ports-file`, which accepts a number as a file name.
+fn with_port_flags(mut error: clap::Error, words: &[OsString]) -> clap::Error {
+    let is = |kind, flag: &str| error.get(kind) == Some(&ContextValue::String(flag.to_owned()));
+    let is_misleading =
+        is(ContextKind::InvalidArg, "--port") && is(ContextKind::SuggestedArg, "--ports-file");
+    let Some(noun) = words.get(1).filter(|_| is_misleading).and_then(|name| single_command(name.to_str()?))
+    else {
+        return error;
+    };
+    let names = noun.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(clap::Arg::get_long);
+    let flags: Vec<String> =
+        names.filter(|name| name.ends_with("-port")).map(|name| format!("--{name}")).collect();
+    if !flags.is_empty() {
+        error.insert(ContextKind::SuggestedArg, ContextValue::Strings(flags));
+        error.remove(ContextKind::Usage);
+    }
+    error
 }
 
 /// Lets `--ephemeral` and `--data-dir` override each other's variable, which clap would report as a conflict.
@@ -122,6 +142,17 @@ mod tests {
             let (single, expected) = (grammar(&single), grammar(expected));
             assert_eq!(single.lines().zip(expected.lines()).find(|(a, b)| a != b), None, "{name}");
             assert_eq!(single.len(), expected.len(), "{name}");
+        }
+    }
+
+    #[test]
+    fn port_suggests_the_port_flags() {
+        for flag in ["--port", "--port=9877"] {
+            let error = matches(&["rmq-lite", "start", flag].map(OsString::from)).unwrap_err().to_string();
+            assert!(
+                error.contains("'--namesrv-port', '--broker-port'") && !error.contains("--ports-file"),
+                "{error}"
+            );
         }
     }
 
