@@ -201,6 +201,7 @@ impl<'a> Plan<'a> {
         }
         let mut script = String::from(
             "#!/bin/sh\n# Sets up an Apache RocketMQ cluster for the clients that this rmq-lite server has served.\n\
+             # It omits topics and groups from before the broker's start, and those created with a command or the console.\n\
              # Review it, set NAMESRV_ADDR, and run it with mqadmin in PATH.\nset -e\n",
         );
         for (title, _, lines) in sections.iter().filter(|(.., lines)| !lines.is_empty()) {
