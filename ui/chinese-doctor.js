@@ -11,6 +11,7 @@ export const doctor = {
   'pending-delayed': '，{count} 条等待重试',
   'count-one-message': '1 条消息',
   'count-messages': '{count} 条消息',
+  'count-at-least': '至少 {messages}',
   'list-of-one': '{first}',
   'list-of-two': '{first} 和 {second}',
   'list-of-three': '{first}、{second} 和 {third}',
@@ -32,6 +33,7 @@ export const doctor = {
   // Limits of the doctor
   'subject-subscriptions': '订阅',
   'subject-topics': '主题',
+  'subject-half-messages': '半消息',
   'findings-cut': '每类问题最多列出 {max} 条，可能还有更多',
   'remedy-fix-listed-findings': '请先处理已列出的问题，或删除不再使用的主题和消费者组',
   'subject-findings': '诊断结果',

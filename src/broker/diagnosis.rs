@@ -3,7 +3,7 @@
 use rmq_lite_text::suggest::nearest;
 
 use super::Broker;
-use super::doctor::{CodedFinding, Severity};
+use super::doctor::{CodedFinding, Severity, differ_only_in_digits};
 use super::name::is_group_topic;
 
 /// Most findings of one response.
@@ -61,8 +61,8 @@ fn similar_topic(broker: &Broker, topic: &str) -> Option<String> {
     let all = broker.topics.sorted();
     let used =
         all.configs().filter(|config| broker.message_count(config) > 0).map(|config| &*config.topic_name);
-    nearest(topic, used.filter(|name| !broker.topics.is_system(name) && !is_group_topic(name)))
-        .map(str::to_owned)
+    let others = used.filter(|name| !broker.topics.is_system(name) && !is_group_topic(name));
+    nearest(topic, others.filter(|name| !differ_only_in_digits(name, topic))).map(str::to_owned)
 }
 
 impl Diagnosis {

@@ -56,6 +56,7 @@ mod transactions;
 
 use focus::Focus;
 use limits::Skipped;
+pub(super) use spelling::differ_only_in_digits;
 use spelling::meant;
 pub use standstill::PATIENCE;
 

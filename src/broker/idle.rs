@@ -4,6 +4,7 @@
 
 use rmq_lite_text::suggest::edit_distance_within;
 
+use super::doctor::differ_only_in_digits;
 use super::outstanding::Outstanding;
 use super::{Broker, name};
 use crate::collect::CollectTree as _;
@@ -121,11 +122,10 @@ impl Broker {
     /// Returns a topic with pending messages whose name is one typo away from `missing`. Names that differ only in digits
     /// are assumed to belong to different tests.
     pub(crate) fn similar_topic_with_lag(&self, missing: &str) -> Option<String> {
-        let without_digits = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
-        let (stem, lower) = (without_digits(missing), missing.to_lowercase());
+        let lower = missing.to_lowercase();
         let is_typo = |topic: &&str| {
             topic.len().abs_diff(lower.len()) <= 1
-                && without_digits(topic) != stem
+                && !differ_only_in_digits(topic, missing)
                 && edit_distance_within(&topic.to_lowercase(), &lower, 1).is_some()
         };
         // Names are much cheaper than lags.

@@ -3,6 +3,7 @@
 mod client_filters;
 mod compaction;
 mod dead_letters;
+mod findings;
 mod inspection;
 mod offline_groups;
 mod receipts;

@@ -1,7 +1,7 @@
 //! Counts the messages that wait in the delay levels, by the topic that they will be stored in.
 //!
 //! A level's queue says when a message is due, but not for which topic. So each message is read once, at the first query
-//! after it came; without queries nothing is read. Eight bytes are kept for each message that waits.
+//! after it came; without queries nothing is read. Eight bytes are kept for each message that waits, and 16 more for a retry.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Range;
@@ -32,6 +32,8 @@ struct Level {
     from: i64,
     /// The topic of each message; `None` if it does not count.
     topics: VecDeque<Option<Arc<String>>>,
+    /// The queue offset of each message that has failed, and how often it has.
+    failures: VecDeque<(i64, i32)>,
     /// The queue entry of the last message. It differs after the queue was replaced.
     last: Option<QueueEntry>,
 }
@@ -44,28 +46,31 @@ impl LevelCounts {
         read(counts)
     }
 
-    /// Returns the level and queue offset of up to `max` messages for each of some topics, those with the longest delay first.
-    pub(crate) fn find(
+    /// Returns the level and queue offset of the messages for some topics that have failed at least `failures_min` times: the
+    /// newest `max` of each topic in each level.
+    pub(crate) fn failed(
         &self,
         broker: &Broker,
         is_meant: &dyn Fn(&str) -> bool,
+        failures_min: i32,
         max: usize,
     ) -> Vec<(i32, i64)> {
         let (levels, counts) = &mut *self.0.lock();
         update(broker, levels, counts);
-        let meant = counts.0.iter().filter(|(topic, _)| is_meant(topic));
-        let mut left: HashMap<&str, usize> =
-            meant.map(|(topic, (_, count))| (&**topic, max.min(*count))).collect();
-        let total = left.values().sum();
-        let all = levels.iter().rev().flat_map(|(level, waiting)| {
-            (waiting.from..).zip(&waiting.topics).map(move |(offset, topic)| (*level, offset, topic))
-        });
-        let found = all.filter_map(|(level, offset, topic)| {
-            let left = left.get_mut(topic.as_ref()?.as_str())?;
-            *left = left.checked_sub(1)?;
-            Some((level, offset))
-        });
-        found.take(total).collect()
+        let mut found = Vec::new();
+        for (level, waiting) in levels {
+            let mut taken = HashMap::<&str, usize>::new();
+            for (offset, _) in waiting.failures.iter().rev().filter(|(_, times)| *times >= failures_min) {
+                let topic = waiting.topics[(offset - waiting.from) as usize].as_deref();
+                let Some(topic) = topic.filter(|topic| is_meant(topic)) else { continue };
+                let taken = taken.entry(topic).or_default();
+                if *taken < max {
+                    *taken += 1;
+                    found.push((*level, *offset));
+                }
+            }
+        }
+        found
     }
 }
 
@@ -105,15 +110,22 @@ impl Level {
         for topic in self.topics.drain(..gone).flatten() {
             counts.remove(&topic);
         }
+        let first_kept = self.from + gone as i64;
+        self.failures.drain(..self.failures.partition_point(|(offset, _)| *offset < first_kept));
         self.from = waiting.start;
         while self.end() < waiting.end {
             let batch = entries(self.end(), BATCH);
             let Some(last) = batch.last() else { break };
             self.last = Some(*last);
-            self.topics.extend(batch.iter().map(|entry| {
-                let bytes = store.read_record(entry.physical_offset).ok()??;
-                Some(counts.add(MessageRecord::decode(&bytes).ok()?.property(property_name::REAL_TOPIC)?))
-            }));
+            for entry in &batch {
+                let bytes = store.read_record(entry.physical_offset).ok().flatten();
+                let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
+                if let Some(retry) = record.as_ref().filter(|record| record.reconsume_times > 0) {
+                    self.failures.push_back((self.end(), retry.reconsume_times));
+                }
+                let topic = record.as_ref().and_then(|record| record.property(property_name::REAL_TOPIC));
+                self.topics.push_back(topic.map(|topic| counts.add(topic)));
+            }
         }
     }
 }

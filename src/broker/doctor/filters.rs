@@ -137,7 +137,7 @@ impl Look<'_> {
                 .then(|| self.record(entry))??;
             MessageRecord::decode(&bytes).ok()?.property(property_name::TAGS).map(str::to_owned)
         };
-        entries.iter().filter_map(of_code).take(RECORDS_MAX).collect_tree()
+        entries.iter().filter_map(of_code).collect_tree()
     }
 
     /// Returns the names of the properties of these messages.

@@ -48,6 +48,7 @@ impl WorkBudget {
 pub(super) enum Skipped {
     Subscriptions,
     Topics,
+    HalfMessages,
     /// A kind has as many findings as are ever listed.
     Findings,
 }
@@ -70,6 +71,7 @@ pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
         let (subject, detail, remedy) = match skipped {
             Skipped::Subscriptions => unchecked(coded!("subject-subscriptions", "subscriptions")),
             Skipped::Topics => unchecked(coded!("subject-topics", "topics")),
+            Skipped::HalfMessages => unchecked(coded!("subject-half-messages", "half messages")),
             Skipped::Findings => (
                 coded!("subject-findings", "findings"),
                 coded!(

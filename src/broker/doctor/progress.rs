@@ -1,14 +1,15 @@
 //! What consumer groups have not done, and what they could not do.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::{Look, OF_A_KIND_MAX, Symptom, listed_names, queues_of, subject};
+use super::{Look, Symptom, listed_names, queues_of, subject};
 use crate::broker::event::What;
 use crate::broker::lag::InvisibleMessages;
 use crate::broker::message::timeline::meant_for;
-use crate::broker::name::{RETRY_PREFIX, dlq_topic};
+use crate::broker::name::{RETRY_PREFIX, dlq_topic, normal_topic};
 use crate::broker::outstanding::messages;
 use crate::collect::CollectTree as _;
 use crate::escape::{shell_operand, shell_word};
@@ -19,7 +20,7 @@ use rmq_lite_text::{CodedText, coded};
 
 /// Failures after which a message will hardly succeed.
 const FAILURES: i32 = 3;
-/// Most retries of a group that are read.
+/// Most retries of a group that are read from one delay level.
 pub(super) const RETRIES_MAX: usize = 200;
 /// Clients that are named as those that failed.
 const CLIENTS_MAX: usize = 5;
@@ -149,7 +150,7 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
     // How often each message has failed, and what it is; by group.
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
     // A popped one is still in its retry topic, and is found there.
-    for delayed in look.broker.waiting_retries(&|group| look.concerns_group(group), RETRIES_MAX) {
+    for delayed in look.broker.failing_retries(&|group| look.concerns_group(group), FAILURES, RETRIES_MAX) {
         if let Some(group) = delayed.group {
             failing.entry(group).or_default().push((
                 delayed.times,
@@ -165,11 +166,15 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             failing.entry(group.clone()).or_default().extend(come_back);
         }
     }
+    let failed_clients = LazyCell::new(|| failed_clients(look));
     let found = |(group, mut failing): (String, Vec<(i32, String, String)>)| {
         failing.retain(|(times, ..)| *times >= FAILURES);
         let count = failing.len() as i64;
-        let (times, id, topic) = failing.into_iter().max()?;
-        let clients = who_failed(look, &group);
+        // The group may have failed more often in the topic of an earlier test.
+        let is_in_focus = |topic: &str| look.focus.as_ref().is_some_and(|topics| topics.contains(topic));
+        let (_, (times, id, topic)) = failing.into_iter().map(|it| (is_in_focus(&it.2), it)).max()?;
+        let clients = failed_clients.get(&group).into_iter().flatten();
+        let clients: Vec<String> = clients.take(CLIENTS_MAX).cloned().collect();
         let by = if clients.is_empty() {
             CodedText::default()
         } else {
@@ -199,7 +204,7 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             }),
         })
     };
-    failing.into_iter().filter_map(found).take(OF_A_KIND_MAX).collect()
+    failing.into_iter().filter_map(found).collect()
 }
 
 /// Returns the first message of each queue of retries that a group has to consume: how often it failed, its id and topic.
@@ -213,20 +218,23 @@ fn come_back(look: &Look<'_>, group: &str, popped: &InvisibleMessages) -> Vec<(i
             let entry = broker.store.queue_entries(&config.topic_name, queue_id, first, 1).pop()?;
             let bytes = look.record(&entry)?;
             let record = MessageRecord::decode(&bytes).ok()?;
-            Some((record.reconsume_times, record.message_id(), meant_for(&record).to_owned()))
+            Some((
+                record.reconsume_times,
+                record.message_id(),
+                normal_topic(meant_for(&record), group).to_owned(),
+            ))
         }));
     }
     all
 }
 
-/// Returns the clients that sent messages of a group back lately.
-fn who_failed(look: &Look<'_>, group: &str) -> Vec<String> {
-    let events = look.broker.events.snapshot();
-    let failed = events
-        .all()
-        .filter(|(event, names)| matches!(event.what, What::Failed { .. }) && *names.group == *group);
-    let clients: BTreeSet<String> = failed.map(|(_, names)| names.client.to_string()).collect_tree();
-    clients.into_iter().take(CLIENTS_MAX).collect()
+/// Returns the clients that have sent messages back lately, by group.
+fn failed_clients(look: &Look<'_>) -> BTreeMap<String, BTreeSet<String>> {
+    let (events, mut clients) = (look.broker.events.snapshot(), BTreeMap::<_, BTreeSet<_>>::new());
+    for (_, names) in events.all().filter(|(event, _)| matches!(event.what, What::Failed { .. })) {
+        clients.entry(names.group.to_string()).or_default().insert(names.client.to_string());
+    }
+    clients
 }
 
 /// Groups with messages that they have given up.

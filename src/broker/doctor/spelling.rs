@@ -54,9 +54,13 @@ fn are_of_a_series(one: &str, other: &str) -> bool {
     fn without_last(name: &str) -> Option<&str> {
         name.strip_suffix(|_: char| true)
     }
+    differ_only_in_digits(one, other) || without_last(one) == without_last(other)
+}
+
+/// Says whether two names are equal without their digits, as the topics of different tests often are.
+pub(in crate::broker) fn differ_only_in_digits(one: &str, other: &str) -> bool {
     let is_no_digit = |byte: &u8| !byte.is_ascii_digit();
     one.bytes().filter(is_no_digit).eq(other.bytes().filter(is_no_digit))
-        || without_last(one) == without_last(other)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
+use super::limits::Skipped;
 use super::{Look, Symptom};
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::TRANS_CHECK_MAX_TIME_TOPIC;
@@ -25,12 +26,13 @@ fn checked_topics<'a>(look: &'a Look<'_>) -> Option<&'a BTreeSet<String>> {
     look.focus.as_ref().filter(|_| !look.has_all_transactions)
 }
 
-/// Returns the producer group and the topic of each half message that is checked.
-fn groups_and_topics(look: &Look<'_>) -> Vec<(String, String)> {
+/// Returns the producer group and the topic of each half message that is checked, and whether others were left out.
+fn groups_and_topics(look: &Look<'_>) -> (Vec<(String, String)>, bool) {
     let broker = look.broker;
     let Some(topics) = checked_topics(look) else {
-        let halves = broker.half_messages(HALVES_MAX).messages.into_iter();
-        return halves.map(|half| (half.group, half.message.topic)).collect();
+        let page = broker.half_messages(HALVES_MAX);
+        let halves = page.messages.into_iter().map(|half| (half.group, half.message.topic));
+        return (halves.collect(), page.next.is_some());
     };
     let candidates: BTreeSet<PhysicalOffset> =
         topics.iter().flat_map(|topic| transaction::candidates_for(broker, topic)).collect_tree();
@@ -40,13 +42,21 @@ fn groups_and_topics(look: &Look<'_>) -> Vec<(String, String)> {
         let (group, topic) = (record.property(property_name::PGROUP).unwrap_or_default(), meant_for(&record));
         topics.contains(topic).then(|| (group.to_owned(), topic.to_owned()))
     };
-    candidates.into_iter().filter_map(read).collect()
+    (candidates.into_iter().filter_map(read).collect(), false)
 }
 
 /// Half messages of groups without a producer that could be asked.
 pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
     let mut open: BTreeMap<(String, String), i64> = BTreeMap::new();
-    for (group, topic) in groups_and_topics(look) {
+    let (halves, is_sample) = groups_and_topics(look);
+    if is_sample {
+        look.skip(Skipped::HalfMessages);
+    }
+    let counted = |count| {
+        let messages = messages(count);
+        if is_sample { coded!("count-at-least", "at least {messages}", messages) } else { messages }
+    };
+    for (group, topic) in halves {
         if look.is_over || !look.broker.has_producer(&group) {
             *open.entry((group, topic)).or_default() += 1;
         }
@@ -62,7 +72,7 @@ pub(super) fn without_producer(look: &Look<'_>) -> Vec<Symptom> {
             "transaction-without-producer",
             "producer group \"{group}\" has not committed or rolled back {messages} for topic \
              \"{topic}\", and has no producer online for the transaction check",
-            messages = messages(count),
+            messages = counted(count),
             topic,
             group
         ),

@@ -249,22 +249,30 @@ impl Broker {
         page.fill(total, self.delayed_after(page.after).filter(|(_, delayed)| page.has(&delayed.message)))
     }
 
-    /// Returns the waiting retries of some groups, without popped ones. Of a group's retries in delay levels it takes the `max`
-    /// with the longest delay, which have usually failed most often.
-    pub(crate) fn waiting_retries(&self, is_meant: &dyn Fn(&str) -> bool, max: usize) -> Vec<DelayedMessage> {
+    /// Returns the waiting retries of some groups that have failed at least `failures_min` times, without popped ones. Of a
+    /// group's retries in one delay level it takes the newest `max`.
+    pub(crate) fn failing_retries(
+        &self,
+        is_meant: &dyn Fn(&str) -> bool,
+        failures_min: i32,
+        max: usize,
+    ) -> Vec<DelayedMessage> {
         let is_retry_topic = |topic: &str| topic.strip_prefix(name::RETRY_PREFIX).is_some_and(is_meant);
-        let in_levels =
-            self.level_counts.find(self, &is_retry_topic, max).into_iter().filter_map(|(level, offset)| {
-                let entry = self.waiting_entry(level, offset)?;
-                self.delayed(entry.physical_offset, Some(level), entry.tags_code)
-            });
+        let in_levels = self.level_counts.failed(self, &is_retry_topic, failures_min, max).into_iter();
+        let in_levels = in_levels.filter_map(|(level, offset)| {
+            let entry = self.waiting_entry(level, offset)?;
+            self.delayed(entry.physical_offset, Some(level), entry.tags_code)
+        });
         // Only a client that sends to its retry topic itself can make a timer of a retry.
         let has_timers = !self.timers.by_topic_where(self, &is_retry_topic).is_empty();
         let timers = if has_timers { self.timers.of_users(self) } else { Vec::new() };
         let timers = timers.into_iter().filter_map(|timer| {
             self.delayed(self.waiting_entry(0, timer.queue_offset.0)?.physical_offset, None, timer.due_ms)
         });
-        in_levels.chain(timers).filter(|it| it.group.as_deref().is_some_and(is_meant)).collect()
+        in_levels
+            .chain(timers)
+            .filter(|it| it.times >= failures_min && it.group.as_deref().is_some_and(is_meant))
+            .collect()
     }
 
     fn count_in_levels(&self) -> usize {

@@ -235,6 +235,12 @@ impl MessageStates {
         self.groups.iter().flatten().any(|group| group.state == State::Unknown && !group.was_delivered)
     }
 
+    /// Returns the group with the worst state, if it has failed to consume the message.
+    pub(crate) fn failing_group(&self) -> Option<&str> {
+        let worst = self.groups.as_ref()?.first()?;
+        matches!(worst.state, State::Retrying | State::Dead).then_some(&worst.group)
+    }
+
     /// Says whether a group has yet to finish the message, or none has read it.
     pub(crate) fn is_unfinished(&self) -> bool {
         let states = self.groups.iter().flatten().map(|group| group.state);

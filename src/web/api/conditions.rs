@@ -490,7 +490,9 @@ impl Wait {
                 parts.push(format!("topic \"{topic}\" has {} {why}", messages(count as i64)));
             }
         }
-        let diagnosis = visible::diagnosis(broker.diagnose(Some(topic), group), caller);
+        let on_their_way = evidence(broker, &open, group);
+        let suspect = group.or_else(|| on_their_way.first()?.states.failing_group());
+        let diagnosis = visible::diagnosis(broker.diagnose(Some(topic), suspect), caller);
         let diagnosis = if open.is_empty() { diagnosis.without_notes() } else { diagnosis };
         let text = coded!(
             "await-timed-out",
@@ -501,7 +503,6 @@ impl Wait {
             reasons = parts.iter().flat_map(|part| ["; ", part]).collect::<String>(),
             diagnosis = explain(&diagnosis)
         );
-        let on_their_way = evidence(broker, &open, group);
         let evidence = AwaitEvidence { findings: diagnosis.findings, others, on_their_way, timeline };
         with_evidence(Problem::new(StatusCode::REQUEST_TIMEOUT, text), &evidence)
     }

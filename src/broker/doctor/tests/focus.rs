@@ -63,11 +63,16 @@ async fn other_open_transactions_do_not_hide_one() {
     assert_eq!(topics_of(&kit, ID, Some("output"), None), ["output"]);
     // An `idle` without a topic waits for the transactions of all.
     assert_eq!(topics_of(&kit, ID, None, Some("reader")), ["earlier"]);
+    assert!(kit.told(ID)[0].contains(&format!("at least {HALVES_MAX} messages")), "{:?}", kit.told(ID));
+    assert_eq!(
+        kit.told("check-incomplete"),
+        ["the doctor reached its work limit and did not check all half messages"]
+    );
 }
 
 /// Sends a message that a group has failed to consume, as a client does when the broker does not take it back.
-async fn send_retry(client: &mut RawClient, group: &str, failures: i32, delay: &str) {
-    let properties = format!("RETRY_TOPIC\u{1}T\u{2}{delay}\u{2}");
+async fn send_retry(client: &mut RawClient, (group, topic): (&str, &str), failures: i32, delay: &str) {
+    let properties = format!("RETRY_TOPIC\u{1}{topic}\u{2}{delay}\u{2}");
     let (topic, failures) = (format!("%RETRY%{group}"), failures.to_string());
     let fields = [("a", group), ("b", &*topic), ("c", "TBW102"), ("d", "1"), ("e", "0"), ("f", "0")];
     let more = [("g", "1"), ("h", "0"), ("i", &*properties), ("j", &*failures)];
@@ -91,7 +96,7 @@ async fn other_delayed_messages_do_not_hide_a_failing_retry() {
                 assert_eq!(client.send_message("earlier", 0, "later", earlier).await.code, 0);
             }
         }
-        send_retry(&mut client, "g", 3, delay).await;
+        send_retry(&mut client, ("g", "T"), 3, delay).await;
         assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["g"], "{delay:?}");
         assert_eq!(failing_groups(kit.broker.diagnose(Some("T"), None).findings), ["g"], "{delay:?}");
     }
@@ -104,19 +109,71 @@ async fn other_retries_neither_hide_a_failing_one_nor_are_read_again() {
     client.join("c", "g", "T").await;
     kit.broker.groups.get_or_create("earlier", true).unwrap();
     for _ in 0..RETRIES_MAX {
-        send_retry(&mut client, "earlier", 4, "DELAY\u{1}18").await;
+        send_retry(&mut client, ("earlier", "T"), 4, "DELAY\u{1}18").await;
     }
-    send_retry(&mut client, "g", 3, "DELAY\u{1}16").await;
+    send_retry(&mut client, ("g", "T"), 3, "DELAY\u{1}16").await;
     let diagnose = || failing_groups(kit.broker.diagnose(None, Some("g")).findings);
     assert_eq!(diagnose(), ["g"]);
     assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["earlier", "g"]);
     let (_, reads) = count_reads(diagnose);
     assert!(reads < RETRIES_MAX / 10, "{reads}");
-    // The group's own first failures are due earlier.
-    for _ in 0..RETRIES_MAX {
-        send_retry(&mut client, "g", 1, "DELAY\u{1}15").await;
+    for delay in ["DELAY\u{1}15", "DELAY\u{1}16", "DELAY\u{1}17"] {
+        for _ in 0..RETRIES_MAX {
+            send_retry(&mut client, ("g", "T"), 1, delay).await;
+        }
     }
     assert_eq!(diagnose(), ["g"]);
+}
+
+#[tokio::test]
+async fn failures_in_other_topics_do_not_hide_one() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    for group in (0..OF_A_KIND_MAX).map(|test| format!("earlier-{test}")).chain(["g".to_owned()]) {
+        client.join("c", &group, "T").await;
+        send_retry(&mut client, (&group, "earlier"), 4, "DELAY\u{1}16").await;
+    }
+    for _ in 0..RETRIES_MAX {
+        send_retry(&mut client, ("g", "earlier"), 4, "DELAY\u{1}16").await;
+    }
+    send_retry(&mut client, ("g", "T"), 3, "DELAY\u{1}16").await;
+    for group in [None, Some("g")] {
+        assert_eq!(topics_of(&kit, "retries-fail", Some("T"), group), ["T"], "{group:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_delivered_retry_leaves_its_delay_level() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    let waiting =
+        || kit.broker.failing_retries(&|_| true, 3, 9).iter().map(|it| it.times).collect::<Vec<_>>();
+    // The level's delay is ten minutes.
+    for (failures, expected) in [(3, &[3][..]), (4, &[4, 3]), (5, &[5, 4])] {
+        send_retry(&mut client, ("g", "T"), failures, "DELAY\u{1}14").await;
+        assert_eq!(waiting(), expected);
+        kit.clock.travel_in_order(Duration::from_mins(6)).await;
+    }
+}
+
+#[tokio::test]
+async fn many_earlier_tags_do_not_hide_a_misspelt_one() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    for tag in (0..150).map(|test| format!("test{test}")).chain(["PAID".to_owned()]) {
+        assert_eq!(client.send_message("T", 0, "x", &format!("TAGS\u{1}{tag}\u{2}")).await.code, 0);
+    }
+    client.subscribe("c", "T", ("TAG", "paid"), "CLUSTERING").await;
+    assert_eq!(topics_of(&kit, "misspelt-filter", Some("T"), None), ["T"]);
+}
+
+#[tokio::test]
+async fn the_topic_of_the_previous_test_is_no_misspelling() {
+    let kit = Kit::start(&[]).await;
+    kit.topic("payments-41", 1, &["earlier"], "");
+    let similar = |topic| kit.broker.diagnose(Some(topic), None).similar_topic;
+    assert_eq!((similar("payments-42"), similar("payment-41")), (None, Some("payments-41".to_owned())));
 }
 
 #[tokio::test]

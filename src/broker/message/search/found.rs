@@ -96,7 +96,7 @@ pub struct FoundMessage {
     pub state: MessageState,
     /// The same in full, and for each group.
     #[serde(flatten)]
-    pub(super) states: MessageStates,
+    pub(crate) states: MessageStates,
     /// Where it begins in the commit log.
     #[serde(skip)]
     pub physical_offset: i64,
