@@ -49,7 +49,7 @@ function Recorded({topic, group, overview}) {
   const {periods} = idle.current;
   const {times, rates, lag} = useMemo(() => extended(value, periods * PERIOD_MS), [value, periods]);
   return html`<${Charts} times=${times} rates=${rates} lag=${lag} lagLabel=${topic ? say`Largest lag` : group ? say`Lag` : say`Total lag`}
-    note=${error ?? (value?.truncated && say`older samples were dropped to limit memory`)} />`;
+    note=${error ?? (value?.truncated ? say`older samples were dropped to limit memory` : overview.server.skew_ms > 0 && say`in real time, not by the advanced clock`)} />`;
 }
 
 /** Returns the columns with their last values repeated `ms` later. @param {Samples | null} samples @param {number} ms */

@@ -151,6 +151,7 @@ export const frame = {
   'not registered': '未注册',
   'not responding': '没有响应',
   'of {0}': '共 {0}',
+  'in real time, not by the advanced clock': '按实际时间，而非快进后的时钟',
   'older samples were dropped to limit memory': '为限制内存，较早的采样已丢弃',
   'out of sync': '未同步',
   'paused': '已暂停',
