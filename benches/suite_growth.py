@@ -14,10 +14,12 @@ from .generator import cpu_during, topic_name
 from .lab import Lab, Load
 from .results import Figures
 from .rows import GrowthRow
-from .servers import RmqLite
+from .servers import Api, RmqLite
 from .system import Failure, Word, anonymous_kib, cpu_us, until
 
 FACTORS = (1, 10)
+
+type AllSizes = Callable[[Sequence[Scenario]], None]
 
 
 def figure(operation: str, factor: int, name: str) -> str:
@@ -142,36 +144,49 @@ def timers(run: Scenario) -> None:
     run.step("Advance the clock and deliver", deliver)
 
 
-def tests(run: Scenario) -> None:
-    server = run.server
-    samples: dict[str, list[float]] = {operation: [] for operation in shared_server.OPERATIONS}
-    for number in range(run.size):
-        with remoting.Connection(server.broker) as connection:
-            shared_server.send_and_consume(connection, number)
-    with server.api() as api:
-        # Whole tests, because a new topic or group invalidates caches that a repeated request would use.
-        for number in range(run.size, run.size + run.lab.size(20)):
-            with remoting.Connection(server.broker) as connection:
-                before = cpu_us(server.pids)
-                dead = shared_server.send_and_consume(connection, number)
-                samples[shared_server.CONSUME].append(cpu_us(server.pids) - before)
-                operations = shared_server.assertions(api, number, dead) | shared_server.commands(server, number)
-                for operation, work in operations.items():
-                    before = cpu_us(server.pids)
-                    work()
-                    samples[operation].append(cpu_us(server.pids) - before)
-    for operation, values in samples.items():
-        run.record(operation, statistics.median(values), anonymous_kib(server.pids))
+def measure_test(server: RmqLite, api: Api, number: int) -> Figures:
+    """Returns the CPU time of each operation in one whole test, whose new topic and group invalidate the server's caches."""
+    with remoting.Connection(server.broker) as connection:
+        before = cpu_us(server.pids)
+        dead = shared_server.send_and_consume(connection, number)
+        costs: Figures = {shared_server.CONSUME: cpu_us(server.pids) - before}
+        for operation, work in (shared_server.assertions(api, number, dead) | shared_server.commands(server, number)).items():
+            before = cpu_us(server.pids)
+            work()
+            costs[operation] = cpu_us(server.pids) - before
+    return costs
 
 
-def load(
-    name: str, scenario: Callable[[Scenario], None], usual: int, scaled: str, units: dict[str, str], flags: Sequence[Word] = ()
-) -> Load:
+def tests(runs: Sequence[Scenario]) -> None:
+    """Alternates between the servers after each test, because the machine's speed varies more than most of these costs grow."""
+    for run in runs:
+        for number in range(run.size):
+            with remoting.Connection(run.server.broker) as connection:
+                shared_server.send_and_consume(connection, number)
+    with contextlib.ExitStack() as stack:
+        apis = [stack.enter_context(run.server.api()) for run in runs]
+        rounds = [
+            [measure_test(run.server, api, run.size + number) for run, api in zip(runs, apis, strict=True)]
+            for number in range(runs[0].lab.size(20))
+        ]
+    for run, samples in zip(runs, zip(*rounds, strict=True), strict=True):
+        for operation in shared_server.OPERATIONS:
+            run.record(operation, statistics.median(costs[operation] for costs in samples), anonymous_kib(run.server.pids))
+
+
+def each(scenario: Callable[[Scenario], None]) -> AllSizes:
+    def one_after_another(runs: Sequence[Scenario]) -> None:
+        for run in runs:
+            scenario(run)
+
+    return one_after_another
+
+
+def load(name: str, scenario: AllSizes, usual: int, scaled: str, units: dict[str, str], flags: Sequence[Word] = ()) -> Load:
     def turn(lab: Lab, start: Callable[[], RmqLite]) -> Figures:
         figures: Figures = {}
-        for factor in FACTORS:
-            with start() as server:
-                scenario(Scenario(lab, server, factor, lab.size(usual) * factor, figures))
+        with contextlib.ExitStack() as stack:
+            scenario([Scenario(lab, stack.enter_context(start()), factor, lab.size(usual) * factor, figures) for factor in FACTORS])
         return figures
 
     def measure(lab: Lab) -> None:
@@ -183,7 +198,7 @@ def load(
 LOADS = [
     load(
         "messages",
-        messages,
+        each(messages),
         10_000,
         "messages",
         dict.fromkeys(["Send", "Pull", "POP and acknowledge"], "message")
@@ -192,7 +207,7 @@ LOADS = [
     ),
     load(
         "topics",
-        topics,
+        each(topics),
         200,
         "topics",
         dict.fromkeys(["Create topics by sending", "Look up each route"], "topic")
@@ -200,9 +215,9 @@ LOADS = [
         | dict.fromkeys(["List topics", "List groups", "Overview", "Doctor", "Snapshot", "Restore", "Restart"], "topic")
         | {"Delete 20 topics": "request", "Reset": "topic"},
     ),
-    load("grpc", grpc_messages, 4_000, "messages", dict.fromkeys(["gRPC send", "gRPC receive and acknowledge"], "message")),
-    load("grpc-clients", grpc_clients, 200, "clients", {"Connect over gRPC": "client"}),
-    load("connections", connections, 500, "connections", dict.fromkeys(["Connect and send", "Disconnect"], "connection")),
-    load("timers", timers, 5_000, "timers", dict.fromkeys(["Schedule timers", "Advance the clock and deliver"], "timer")),
+    load("grpc", each(grpc_messages), 4_000, "messages", dict.fromkeys(["gRPC send", "gRPC receive and acknowledge"], "message")),
+    load("grpc-clients", each(grpc_clients), 200, "clients", {"Connect over gRPC": "client"}),
+    load("connections", each(connections), 500, "connections", dict.fromkeys(["Connect and send", "Disconnect"], "connection")),
+    load("timers", each(timers), 5_000, "timers", dict.fromkeys(["Schedule timers", "Advance the clock and deliver"], "timer")),
     load("tests", tests, 100, "earlier tests", dict.fromkeys(shared_server.OPERATIONS, "test")),
 ]
