@@ -43,9 +43,15 @@ fn with_port_flags(mut error: clap::Error, words: &[OsString]) -> clap::Error {
     let names = noun.get_arguments().filter(|arg| !arg.is_hide_set()).filter_map(clap::Arg::get_long);
     let flags: Vec<String> =
         names.filter(|name| name.ends_with("-port")).map(|name| format!("--{name}")).collect();
-    if !flags.is_empty() {
+    error.remove(ContextKind::Usage);
+    if noun.get_name() == "broker" {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec!["use '--set listenPort=PORT'".into()]),
+        );
+    } else {
         error.insert(ContextKind::SuggestedArg, ContextValue::Strings(flags));
-        error.remove(ContextKind::Usage);
     }
     error
 }
@@ -147,12 +153,12 @@ mod tests {
 
     #[test]
     fn port_suggests_the_port_flags() {
-        for flag in ["--port", "--port=9877"] {
-            let error = matches(&["rmq-lite", "start", flag].map(OsString::from)).unwrap_err().to_string();
-            assert!(
-                error.contains("'--namesrv-port', '--broker-port'") && !error.contains("--ports-file"),
-                "{error}"
-            );
+        let flags = "'--namesrv-port', '--broker-port'";
+        for (noun, flag, tip) in
+            [("start", "--port", flags), ("run", "--port=9877", flags), ("broker", "--port", "listenPort")]
+        {
+            let error = matches(&["rmq-lite", noun, flag].map(OsString::from)).unwrap_err().to_string();
+            assert!(error.contains(tip) && !error.contains("--ports-file"), "{error}");
         }
     }
 
