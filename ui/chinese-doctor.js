@@ -34,6 +34,7 @@ export const doctor = {
   'subject-subscriptions': '订阅',
   'subject-topics': '主题',
   'subject-half-messages': '半消息',
+  'remedy-end-half-messages': '请提交或回滚这些半消息，或重置服务',
   'findings-cut': '每类问题最多列出 {max} 条，可能还有更多',
   'remedy-fix-listed-findings': '请先处理已列出的问题，或删除不再使用的主题和消费者组',
   'subject-findings': '诊断结果',

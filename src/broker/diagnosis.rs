@@ -29,6 +29,16 @@ pub(crate) struct Diagnosis {
 impl Broker {
     /// Returns the findings about a topic and a group; `None` stands for any. Reads the store, and may wait for it.
     pub(crate) fn diagnose(&self, topic: Option<&str>, group: Option<&str>) -> Diagnosis {
+        self.diagnose_failures(topic, group, &[])
+    }
+
+    /// Does the same, but after the errors prefers the findings of the `failing` groups to those of earlier tests' groups.
+    pub(crate) fn diagnose_failures(
+        &self,
+        topic: Option<&str>,
+        group: Option<&str>,
+        failing: &[&str],
+    ) -> Diagnosis {
         let is_relevant = |CodedFinding { finding, .. }: &CodedFinding| {
             let text = |name: &str| finding.evidence[name].as_str();
             let is_of_topic = topic.is_none() || [text("topic"), text("near")].contains(&topic);
@@ -48,8 +58,14 @@ impl Broker {
             };
             is_of_subject && (finding.severity != Severity::Note || NOTES.contains(&finding.id))
         };
-        let findings =
-            self.findings_about(topic, group, &is_relevant).into_iter().take(FINDINGS_MAX).collect();
+        let is_first = |CodedFinding { finding, .. }: &CodedFinding| {
+            let is_of_failing =
+                finding.evidence["group"].as_str().is_some_and(|group| failing.contains(&group));
+            finding.severity == Severity::Error || finding.severity == Severity::Warning && is_of_failing
+        };
+        let (first, others): (Vec<_>, Vec<_>) =
+            self.findings_about(topic, group, &is_relevant).into_iter().partition(is_first);
+        let findings = first.into_iter().chain(others).take(FINDINGS_MAX).collect();
         Diagnosis { findings, similar_topic: topic.and_then(|topic| similar_topic(self, topic)) }
     }
 }

@@ -301,6 +301,8 @@ struct Look<'a> {
     groups: Vec<String>,
     /// The topics of a [`Focus`]; `None` if all are checked.
     focus: Option<BTreeSet<String>>,
+    /// The topic that a failed assertion names.
+    asserted_topic: Option<&'a str>,
     /// Whether transactions of any topic matter despite a focus, as for an `idle` that names only a group.
     has_all_transactions: bool,
     online: OnceCell<BTreeMap<String, ConsumerGroup>>,
@@ -344,9 +346,12 @@ impl Broker {
     ) -> Vec<CodedFinding> {
         self.note_standstill_if_old();
         let look = match Focus::new(self, topic, group) {
-            Some(Focus { topics, groups }) => {
-                Look { focus: Some(topics), has_all_transactions: topic.is_none(), ..Look::new(self, groups) }
-            }
+            Some(Focus { topics, groups }) => Look {
+                focus: Some(topics),
+                asserted_topic: topic,
+                has_all_transactions: topic.is_none(),
+                ..Look::new(self, groups)
+            },
             None => Look::at_all(self),
         };
         let found = look.examine(|_| true, is_relevant);
@@ -419,6 +424,7 @@ impl<'a> Look<'a> {
             patience: PATIENCE,
             groups,
             focus: None,
+            asserted_topic: None,
             has_all_transactions: false,
             online: OnceCell::new(),
             topics: OnceCell::new(),

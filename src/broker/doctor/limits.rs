@@ -71,7 +71,17 @@ pub(super) fn check_incomplete(look: &Look<'_>) -> Vec<Symptom> {
         let (subject, detail, remedy) = match skipped {
             Skipped::Subscriptions => unchecked(coded!("subject-subscriptions", "subscriptions")),
             Skipped::Topics => unchecked(coded!("subject-topics", "topics")),
-            Skipped::HalfMessages => unchecked(coded!("subject-half-messages", "half messages")),
+            Skipped::HalfMessages => {
+                let (subject, detail, _) = unchecked(coded!("subject-half-messages", "half messages"));
+                (
+                    subject,
+                    detail,
+                    coded!(
+                        "remedy-end-half-messages",
+                        "commit or roll back the half messages, or reset the server"
+                    ),
+                )
+            }
             Skipped::Findings => (
                 coded!("subject-findings", "findings"),
                 coded!(

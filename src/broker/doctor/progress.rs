@@ -171,8 +171,13 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
         failing.retain(|(times, ..)| *times >= FAILURES);
         let count = failing.len() as i64;
         // The group may have failed more often in the topic of an earlier test.
-        let is_in_focus = |topic: &str| look.focus.as_ref().is_some_and(|topics| topics.contains(topic));
-        let (_, (times, id, topic)) = failing.into_iter().map(|it| (is_in_focus(&it.2), it)).max()?;
+        let relevance = |topic: &str| {
+            (
+                look.asserted_topic == Some(topic),
+                look.focus.as_ref().is_some_and(|topics| topics.contains(topic)),
+            )
+        };
+        let (_, (times, id, topic)) = failing.into_iter().map(|it| (relevance(&it.2), it)).max()?;
         let clients = failed_clients.get(&group).into_iter().flatten();
         let clients: Vec<String> = clients.take(CLIENTS_MAX).cloned().collect();
         let by = if clients.is_empty() {

@@ -59,6 +59,11 @@ pub(super) fn findings_at_the_end(broker: &Broker) -> Vec<Finding> {
     let focus = Some(topics.0.keys().cloned().collect_tree());
     for finding in examine(Look { focus, ..Look::new(broker, groups.0.keys().cloned().collect()) }) {
         if rank(&finding).is_some() && all.iter().all(|known| known.detail != finding.detail) {
+            // The first pass may have counted only a sample of these half messages.
+            all.retain(|known| {
+                known.id != "transaction-without-producer"
+                    || (known.id, &known.subject) != (finding.id, &finding.subject)
+            });
             all.push(finding);
         }
     }

@@ -250,7 +250,7 @@ impl Broker {
     }
 
     /// Returns the waiting retries of some groups that have failed at least `failures_min` times, without popped ones. Of a
-    /// group's retries in one delay level it takes the newest `max`.
+    /// group's retries in one delay level it reads the newest `max`, and so it does of all timers.
     pub(crate) fn failing_retries(
         &self,
         is_meant: &dyn Fn(&str) -> bool,
@@ -265,8 +265,11 @@ impl Broker {
         });
         // Only a client that sends to its retry topic itself can make a timer of a retry.
         let has_timers = !self.timers.by_topic_where(self, &is_retry_topic).is_empty();
-        let timers = if has_timers { self.timers.of_users(self) } else { Vec::new() };
-        let timers = timers.into_iter().filter_map(|timer| {
+        let mut timers = if has_timers { self.timers.of_users(self) } else { Vec::new() };
+        if timers.len() > max {
+            timers.select_nth_unstable_by_key(max, |timer| Reverse(timer.queue_offset));
+        }
+        let timers = timers.into_iter().take(max).filter_map(|timer| {
             self.delayed(self.waiting_entry(0, timer.queue_offset.0)?.physical_offset, None, timer.due_ms)
         });
         in_levels

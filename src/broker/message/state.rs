@@ -235,10 +235,11 @@ impl MessageStates {
         self.groups.iter().flatten().any(|group| group.state == State::Unknown && !group.was_delivered)
     }
 
-    /// Returns the group with the worst state, if it has failed to consume the message.
-    pub(crate) fn failing_group(&self) -> Option<&str> {
-        let worst = self.groups.as_ref()?.first()?;
-        matches!(worst.state, State::Retrying | State::Dead).then_some(&worst.group)
+    /// Returns the groups that have the message retrying or dead.
+    pub(crate) fn failing_groups(&self) -> impl Iterator<Item = &str> {
+        let failing =
+            self.groups.iter().flatten().filter(|it| matches!(it.state, State::Retrying | State::Dead));
+        failing.map(|it| &*it.group)
     }
 
     /// Says whether a group has yet to finish the message, or none has read it.

@@ -491,8 +491,8 @@ impl Wait {
             }
         }
         let on_their_way = evidence(broker, &open, group);
-        let suspect = group.or_else(|| on_their_way.first()?.states.failing_group());
-        let diagnosis = visible::diagnosis(broker.diagnose(Some(topic), suspect), caller);
+        let failing: Vec<&str> = on_their_way.iter().flat_map(|it| it.states.failing_groups()).collect();
+        let diagnosis = visible::diagnosis(broker.diagnose_failures(Some(topic), group, &failing), caller);
         let diagnosis = if open.is_empty() { diagnosis.without_notes() } else { diagnosis };
         let text = coded!(
             "await-timed-out",

@@ -18,7 +18,7 @@ async fn evidence(rig: &Rig, tag: &str, id: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn are_about_the_group_that_fails_the_message() {
+async fn begin_with_the_group_that_fails_the_message() {
     let rig = rig().await;
     for (offset, group) in (0..).zip(["a", "b", "c", "z"]) {
         send(&rig, group, group).await;
@@ -28,7 +28,8 @@ async fn are_about_the_group_that_fails_the_message() {
         commit(&rig, group, "T", 0, next).await;
     }
     ok(&rig, "await", json!({"topic": "T", "tag": "z", "state": "dead"})).await;
-    assert_eq!(evidence(&rig, "z", "dead-letters").await, [json!({"group": "z", "messages": 1})]);
+    let found = evidence(&rig, "z", "dead-letters").await;
+    assert_eq!(found.iter().map(|it| &it["group"]).collect::<Vec<_>>(), ["z", "a", "b"]);
     rig.server.stop().await;
 }
 

@@ -99,6 +99,8 @@ async fn other_delayed_messages_do_not_hide_a_failing_retry() {
         send_retry(&mut client, ("g", "T"), 3, delay).await;
         assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["g"], "{delay:?}");
         assert_eq!(failing_groups(kit.broker.diagnose(Some("T"), None).findings), ["g"], "{delay:?}");
+        let (_, reads) = count_reads(|| kit.broker.failing_retries(&|_| true, 3, 10));
+        assert!(reads <= 10, "{delay:?}: {reads}");
     }
 }
 
@@ -137,6 +139,9 @@ async fn failures_in_other_topics_do_not_hide_one() {
         send_retry(&mut client, ("g", "earlier"), 4, "DELAY\u{1}16").await;
     }
     send_retry(&mut client, ("g", "T"), 3, "DELAY\u{1}16").await;
+    // A name that may be a misspelling is checked too.
+    kit.topic("t", 1, &[], "");
+    send_retry(&mut client, ("g", "t"), 4, "DELAY\u{1}16").await;
     for group in [None, Some("g")] {
         assert_eq!(topics_of(&kit, "retries-fail", Some("T"), group), ["T"], "{group:?}");
     }
@@ -190,6 +195,14 @@ async fn a_topic_whose_first_message_waits_behind_many_is_not_empty() {
         assert_eq!(client.send_message("output", 0, "later", waiting).await.code, 0);
         assert_eq!(topics_of(&kit, "empty-topic", Some("output"), None), [""; 0], "{waiting:?}");
     }
+}
+
+#[tokio::test]
+async fn an_exact_count_of_half_messages_replaces_the_sample_at_the_end() {
+    let kit = Kit::start(&[]).await;
+    send_halves(&mut kit.client().await, "output", HALVES_MAX + 1).await;
+    let found = told(kit.broker.findings_at_the_end(), "transaction-without-producer");
+    assert!(found.len() == 1 && found[0].contains(&format!("back {} messages", HALVES_MAX + 1)), "{found:?}");
 }
 
 #[tokio::test]
