@@ -41,7 +41,7 @@ fn verdict(report: &Report) -> String {
     if report.clean {
         return match report.findings.len() as u64 + report.more_findings {
             0 => "clean: no problems found".to_owned(),
-            notes => format!("clean: no damage found, but see the {} above", counted(notes, "note")),
+            notes => format!("clean: no problems found, but see the {} above", counted(notes, "note")),
         };
     }
     let lost: i64 = report.bad_ranges.iter().map(|range| range.to - range.from).sum();
