@@ -186,7 +186,8 @@ def load(name: str, scenario: AllSizes, usual: int, scaled: str, units: dict[str
     def turn(lab: Lab, start: Callable[[], RmqLite]) -> Figures:
         figures: Figures = {}
         with contextlib.ExitStack() as stack:
-            scenario([Scenario(lab, stack.enter_context(start()), factor, lab.size(usual) * factor, figures) for factor in FACTORS])
+            servers = {factor: stack.enter_context(start()) for factor in FACTORS}
+            scenario([Scenario(lab, server, factor, lab.size(usual) * factor, figures) for factor, server in servers.items()])
         return figures
 
     def measure(lab: Lab) -> None:
