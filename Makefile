@@ -15,14 +15,14 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # BUILD_TARGET=x86_64-unknown-linux-musl builds and tests the static binary of the container image instead.
 BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
-# What `make test-all` adds to `make test`, besides `clients`, in lists that can run side by side.
-WAITING := ui libraries packages
-APACHE := handover mixed proto releases verdicts instructions image
+# What `make test-all` adds to `make test`, besides `clients` and `cargo-install`, in lists that can run side by side.
+WAITING := ui libraries
+APACHE := packages handover mixed proto releases verdicts instructions image
 # These two share cargo's debug directory, so one follows the other. Only the second needs `build`.
 COMPILING := lints lints-platforms dependencies portable temporary
-COMPILED := cargo-install race pgo
+COMPILED := race pgo
 
-.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(WAITING) $(APACHE) $(COMPILING) $(COMPILED) dist bench docker clean
+.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients cargo-install $(WAITING) $(APACHE) $(COMPILING) $(COMPILED) dist bench docker clean
 
 start: build
 	@exec $(BIN) start
@@ -36,7 +36,7 @@ build: compilers
 
 test: format rust scenario
 
-test-all: test clients $(WAITING) $(COMPILING) $(COMPILED) $(APACHE)
+test-all: test clients cargo-install $(WAITING) $(COMPILING) $(COMPILED) $(APACHE)
 
 check: format lints rust ui dependencies
 
