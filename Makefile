@@ -17,6 +17,7 @@ BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
 # What `make test-all` adds to `make test`, besides `clients` and `cargo-install`, in lists that can run side by side.
 WAITING := ui libraries
+# `packages` is here only to make the lists equally long.
 APACHE := packages handover mixed proto releases verdicts instructions image
 # These two share cargo's debug directory, so one follows the other. Only the second needs `build`.
 COMPILING := lints lints-platforms dependencies portable temporary

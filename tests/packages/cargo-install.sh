@@ -6,8 +6,7 @@ set -euo pipefail
 . "$(dirname "$0")/common.sh"
 mkdir -p "${CARGO_TARGET_DIR:-$root/target}"
 target_dir=$(cd "${CARGO_TARGET_DIR:-$root/target}" && pwd)
-# With other compiler flags than those of `make build`, every crate would be compiled again. CI empties RUSTFLAGS after that build.
-[ -n "${RUSTFLAGS:-}" ] || unset RUSTFLAGS
+# With other compiler flags than those of `make build`, every crate would be compiled again.
 options=(--quiet --locked --target-dir "$work/target" --config "$root/.cargo/config.toml")
 unoptimised=(--config profile.release.package.rmq-lite.opt-level=0)
 for crate in "$root"/crates/*/; do
