@@ -15,9 +15,10 @@ WIDTH, LEFT, RIGHT, TOP, BAR, GROUP = 860, 320, 800, 92, 15, 44
 STYLE = """
 text { font: 13px system-ui, sans-serif; fill: #1f2328 } .title { font-size: 16px; font-weight: 600 }
 .page { fill: #fff } .grid { stroke: #d8dee4 } .goal { stroke: #1f2328; stroke-width: 2 }
-.persistent { fill: #3b82d6 } .ephemeral { fill: #e8912d }
+.persistent { fill: #3b82d6 } .ephemeral { fill: #e8912d } .cut { stroke: #fff; stroke-width: 3 }
 @media (prefers-color-scheme: dark) {
   text { fill: #e6edf3 } .page { fill: #0d1117 } .grid { stroke: #30363d } .goal { stroke: #e6edf3 }
+  .cut { stroke: #0d1117 }
 }
 """
 
@@ -65,12 +66,14 @@ def svg(results: Results) -> str:
     if not groups:
         raise Failure("the results have no comparison with Apache")
     largest = max(max(bar.advantage, bar.goal) for _, group in groups for bar in group)
+    # One bar far beyond the goals would shrink all others, so it is cut.
+    largest = min(largest, 1.25 * max(bar.goal for _, group in groups for bar in group))
     step = 5 * math.ceil(largest / 40)
     end = step * math.ceil(largest / step)
     bottom = TOP + GROUP * len(groups)
 
     def x(value: float) -> float:
-        return LEFT + (RIGHT - LEFT) * value / end
+        return LEFT + (RIGHT - LEFT) * min(value, end) / end
 
     title = "Apache RocketMQ's CPU time or latency ÷ rmq-lite's"
     against = f"the better of {' and '.join(results.apache)}" if len(results.apache) > 1 else results.apache[0]
@@ -87,6 +90,8 @@ def svg(results: Results) -> str:
         for position, bar in enumerate(group):
             y = top + (BAR + 2) * position
             parts += [rectangle(bar.store, LEFT, y, x(bar.advantage) - LEFT, BAR), line("goal", x(bar.goal), y - 1, y + BAR + 1)]
+            if bar.advantage > end:
+                parts.append(f'<path class="cut" d="M{RIGHT - 24} {y + BAR + 1}l6 {-BAR - 2}m7 0l-6 {BAR + 2}"/>')
             # The value follows the goal mark if it would otherwise collide with it.
             collides = 0 <= x(bar.goal) - x(bar.advantage) < 48
             parts.append(text(x(bar.goal if collides else bar.advantage) + 6, y + 12, f"{bar.advantage:.1f}×"))

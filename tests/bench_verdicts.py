@@ -47,6 +47,19 @@ class Verdicts(unittest.TestCase):
         with self.assertRaisesRegex(Failure, "'send' failed on B: did not start"):
             chart.svg(results)
 
+    def test_a_bar_far_beyond_the_goals_is_cut_and_keeps_its_value(self):
+        def drawn(apache_cost):
+            outcome = Outcome({PERSISTENT: [{"cpu_us": 1}], "A": [{"cpu_us": apache_cost}]})
+            return chart.svg(Results("", ["A"], {"send": outcome}))
+
+        far = drawn(90)
+        self.assertIn(">90.0×<", far)
+        self.assertIn(f'width="{chart.RIGHT - chart.LEFT}.0"', far)
+        self.assertIn(">15×<", far)
+        self.assertNotIn(">30×<", far)
+        self.assertIn('class="cut"', far)
+        self.assertNotIn('class="cut"', drawn(15))
+
     def test_a_quick_run_leaves_no_verdict_and_no_chart(self):
         def measure(lab):
             for name, cost in {PERSISTENT: 10, "A": 700}.items():
