@@ -11,8 +11,8 @@
 //!
 //! There can be more queues than a process may have mappings. So a queue maps only a window of [`WINDOW_BYTES`] at its
 //! end, and none before its first message. When the process has too many windows, the queue writes and reads through
-//! its file, which stays open if the process has descriptors to spare. Windows of many queues also share page tables,
-//! which whole files would not.
+//! its file, which stays open if the process has descriptors to spare. It asks for a window again with each new page,
+//! and a few windows are reserved for that. Windows of many queues also share page tables, which whole files would not.
 //!
 //! Lock order: the dispatcher's lock, then a queue's `files`. Only the dispatcher appends.
 
@@ -38,6 +38,8 @@ const WINDOW_BYTES: u64 = 4 * 20_480;
 const PAGE_BYTES: u64 = 4_096;
 /// Bytes of the volume allocated at a time for a queue, after its first page.
 const SPACE_BYTES: u64 = 16_384;
+/// The share of the windows that only busy queues get.
+const BUSY_WINDOWS_ONE_IN: usize = 128;
 /// Single reads in a row within one window after which it is mapped; more than a binary search makes there.
 const SINGLE_READS_MAX: u32 = 16;
 /// Size field of a blank entry.
@@ -70,6 +72,23 @@ pub(crate) struct QueueSpace {
     pub(crate) windows_wanted: AtomicBool,
     /// In a temporary store: how many more queues begin with a file. Later ones begin in memory.
     pub(crate) queues_with_files: Option<AtomicUsize>,
+}
+
+impl QueueSpace {
+    /// Leaves a few windows for busy queues, which would otherwise wait until idle ones release theirs.
+    fn usual_window_limit(&self) -> usize {
+        self.window_limit - self.window_limit / BUSY_WINDOWS_ONE_IN
+    }
+
+    /// Returns the limit for a queue that appends at this byte of a file. The first entry of each later page may use all windows.
+    pub(super) fn window_limit_at(&self, in_file: u64) -> usize {
+        if begins_later_page(in_file) { self.window_limit } else { self.usual_window_limit() }
+    }
+}
+
+/// Says whether the entry at this byte of a file is the first in a page, other than the file's first page.
+fn begins_later_page(in_file: u64) -> bool {
+    in_file >= PAGE_BYTES && in_file % PAGE_BYTES < UNIT_BYTES as u64
 }
 
 /// One consume queue. The fields for its bounds come first and together, because lists read those of every queue.
@@ -478,6 +497,9 @@ impl ConsumeQueue {
         self.write_out_locked(space, files)?;
         let byte = index * UNIT_BYTES as i64;
         let in_file = byte as u64 % space.file_bytes;
+        if files.kept.is_some() && begins_later_page(in_file) {
+            self.map_kept_file(space, files, byte);
+        }
         if let Some(kept) = files.kept.as_ref().filter(|kept| kept.start == byte - in_file as i64) {
             return kept.file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte));
         }
@@ -488,7 +510,7 @@ impl ConsumeQueue {
             window
         } else {
             let file = self.file_for_writing(space, files, byte)?;
-            let Some(window) = self.map(space, &file, byte, byte)? else {
+            let Some(window) = self.map(space, &file, byte, byte, space.window_limit_at(in_file))? else {
                 space.windows_wanted.store(true, Ordering::Relaxed);
                 // Unlike a mapping, a write reports a full volume, so it needs no space in advance.
                 file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte))?;
@@ -512,6 +534,21 @@ impl ConsumeQueue {
         Ok(())
     }
 
+    /// Replaces the open file by a window for the entry at `byte`, if there is one now. After a failure the file stays.
+    #[cold]
+    fn map_kept_file(&self, space: &QueueSpace, files: &mut Files, byte: i64) {
+        let start = byte - byte.rem_euclid(space.file_bytes as i64);
+        let Some(KeptFile { file, .. }) = files.kept.as_ref().filter(|kept| kept.start == start) else {
+            return;
+        };
+        let Ok(Some(window)) = self.map(space, file, byte, byte, space.window_limit) else {
+            return space.windows_wanted.store(true, Ordering::Relaxed);
+        };
+        if let Ok(end) = self.take_space(space, file, byte) {
+            (files.window, files.space, files.kept) = (Some(window), end, None);
+        }
+    }
+
     /// Does the slow part of a new queue's first append: creates and maps its file. The caller holds the dispatcher's lock.
     pub(super) fn create_first_file(&self, space: &QueueSpace) -> Result<(), Error> {
         let mut files = self.files();
@@ -519,7 +556,7 @@ impl ConsumeQueue {
             return Ok(());
         }
         let file = self.file_for_writing(space, &mut files, 0)?;
-        if let Some(window) = self.map(space, &file, 0, 0)? {
+        if let Some(window) = self.map(space, &file, 0, 0, space.usual_window_limit())? {
             files.space = self.take_space(space, &file, 0)?;
             // Takes the page fault.
             files.window.insert(window).rest()[0] = 0;
@@ -546,14 +583,21 @@ impl ConsumeQueue {
         Ok(byte - in_file as i64 + to as i64)
     }
 
-    /// Maps the window that holds `byte`, readable below `end`.
-    fn map(&self, space: &QueueSpace, file: &File, byte: i64, end: i64) -> Result<Option<Appender>, Error> {
+    /// Maps the window that holds `byte`, readable below `end`, if fewer than `limit` are mapped.
+    fn map(
+        &self,
+        space: &QueueSpace,
+        file: &File,
+        byte: i64,
+        end: i64,
+        limit: usize,
+    ) -> Result<Option<Appender>, Error> {
         let in_file = byte as u64 % space.file_bytes;
         let window_at = in_file - in_file % WINDOW_BYTES;
         let len = WINDOW_BYTES.min(space.file_bytes - window_at);
         let offset = byte - (in_file - window_at) as i64;
         let published = (end - offset).min(len as i64) as usize;
-        MappedFile::map_window(file, window_at, len as usize, offset, published, space.window_limit)
+        MappedFile::map_window(file, window_at, len as usize, offset, published, limit)
             .map_err(self.io_error("map", space, byte))
     }
 
@@ -622,7 +666,7 @@ impl ConsumeQueue {
         files.single_reads = (window_at, reads % SINGLE_READS_MAX);
         if sequential || reads == SINGLE_READS_MAX {
             files.reading = self
-                .map(space, &file, byte, max * UNIT_BYTES as i64)?
+                .map(space, &file, byte, max * UNIT_BYTES as i64, space.usual_window_limit())?
                 .map(|window| Arc::clone(window.file()));
             if let Some(units) = files.reading.as_ref().and_then(within) {
                 return Ok(Some(units));
