@@ -1,4 +1,4 @@
-//! A second way into a nested table, so that deleting one topic or group does not visit all the others.
+//! A second way into a nested table, so that work on one topic or group does not visit all the others.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,12 @@ impl NameIndex {
     pub(super) fn get(&self, key: &str) -> impl Iterator<Item = &str> {
         let from = self.0.range((key.into(), CompactString::default())..);
         from.map_while(move |(other, name)| (other == key).then_some(&**name))
+    }
+
+    /// Returns each key once, sorted.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &CompactString> {
+        let mut previous = None;
+        self.0.iter().map(|(key, _)| key).filter(move |key| previous.replace(*key) != Some(*key))
     }
 
     /// Removes and returns a key's names.

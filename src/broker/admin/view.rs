@@ -248,12 +248,8 @@ impl View for BrokerView {
 
     fn own_readers(&self, topics: &[&str]) -> Vec<Vec<(String, bool)>> {
         let broker = &self.broker;
-        let index_by_name: foldhash::HashMap<&str, usize> = topics.iter().copied().zip(0..).collect();
-        let mut subscribers = vec![Vec::new(); topics.len()];
-        broker.consumers.each_subscription(|group, topic| {
-            index_by_name.get(topic).into_iter().for_each(|at| subscribers[*at].push(group.to_owned()));
-        });
-        let readers = |(topic, mut groups): (&&str, Vec<String>)| {
+        let readers = |topic: &&str| {
+            let mut groups = broker.consumers.groups_of_topic(topic);
             groups.extend(
                 broker.offsets.groups_of_topic(topic).into_iter().filter(|group| broker.knows_group(group)),
             );
@@ -267,7 +263,7 @@ impl View for BrokerView {
             };
             groups.into_iter().map(with_offsets).collect()
         };
-        topics.iter().zip(subscribers).map(readers).collect()
+        topics.iter().map(readers).collect()
     }
 
     fn committed(&self, group: &str, topic: &str, queue: &QueueState) -> Option<i64> {

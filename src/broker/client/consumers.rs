@@ -13,6 +13,7 @@ use super::member::{GroupIndex, Member};
 use super::summary::SubscriptionSummary;
 use super::tags::MemberTags;
 use crate::broker::filter::{Filter, FilterError};
+use crate::broker::name_index::NameIndex;
 use crate::broker::refusal::{group_without_members, subscription_not_exist};
 use crate::remoting::{Peer, Protocol, Refusal};
 use crate::wire::body::heartbeat::{
@@ -180,6 +181,8 @@ impl ConsumerGroup {
 #[derive(Default)]
 pub struct Consumers {
     groups: RwLock<GroupIndex<ConsumerGroup>>,
+    /// The groups that subscribe to each topic. It changes only under the write lock of `groups`.
+    subscribers: RwLock<NameIndex>,
     heartbeats: Notify,
     /// By connection, the lock that is held while the broker asks a client for its subscriptions.
     asking: Mutex<HashMap<u64, Weak<tokio::sync::Mutex<()>>>>,
@@ -237,11 +240,9 @@ impl Consumers {
         self.groups.read().by_name.keys().filter(|name| is_wanted(name)).cloned().collect()
     }
 
-    /// Visits each online group with each topic that it subscribes to. `visit` is called under a lock and must take no other.
-    pub(crate) fn each_subscription(&self, mut visit: impl FnMut(&str, &str)) {
-        for (name, group) in &self.groups.read().by_name {
-            group.topics().for_each(|topic| visit(name, topic));
-        }
+    /// Returns the topics that online groups subscribe to, sorted.
+    pub(crate) fn topics(&self) -> Vec<CompactString> {
+        self.subscribers.read().keys().cloned().collect()
     }
 
     /// Returns the names of the online groups of push consumers in clustering mode.
@@ -259,11 +260,9 @@ impl Consumers {
         groups.by_name.iter().filter(|(_, group)| is_push(group)).map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the online groups that subscribe to a topic.
+    /// Returns the online groups that subscribe to a topic, sorted.
     pub fn groups_of_topic(&self, topic: &str) -> Vec<String> {
-        let groups = self.groups.read();
-        let of_topic = groups.by_name.iter().filter(|(_, group)| group.subscriptions.contains_key(topic));
-        of_topic.map(|(name, _)| name.clone()).collect()
+        self.subscribers.read().get(topic).map(str::to_owned).collect()
     }
 
     /// Finds how a group filters a topic; refuses when the group is not online or does not subscribe to it.
@@ -337,7 +336,7 @@ impl Consumers {
         let summary = SubscriptionSummary::of(&data);
         let mut groups = self.groups.write();
         groups.joined(member.peer.id(), &data.group_name);
-        let group = groups.by_name.entry(data.group_name).or_default();
+        let group = groups.by_name.entry(data.group_name.clone()).or_default();
         member.wish = summary.map(|summary| group.shared(summary));
         if let Some(known) = group.members.get(&member.peer.id()) {
             member.since_ms = known.since_ms;
@@ -367,11 +366,22 @@ impl Consumers {
         }
         let changed = changed | before.keys().any(|topic| !group.subscriptions.contains_key(topic));
         if changed {
-            group.filters = sorted_filters(&group.subscriptions);
+            let former = std::mem::replace(&mut group.filters, sorted_filters(&group.subscriptions));
+            self.index_subscriptions(&data.group_name, &former, &group.filters);
         }
         drop(groups);
         self.wake_listeners();
         HeartbeatEffect { joined, changed, refiltered_topics }
+    }
+
+    /// Replaces a group's topics in `subscribers`.
+    fn index_subscriptions(&self, group: &str, former: &Filters, current: &Filters) {
+        if former == current {
+            return;
+        }
+        let mut subscribers = self.subscribers.write();
+        former.iter().for_each(|(topic, _)| subscribers.remove(topic, group));
+        current.iter().for_each(|(topic, _)| subscribers.insert(topic, group));
     }
 
     /// Returns the lock that lets one pull at a time ask the client at a connection for its subscriptions.
@@ -419,6 +429,9 @@ impl Consumers {
             peers_to_notify: online.peers_to_notify(),
         };
         let ended = if remaining.members == 0 { groups.by_name.remove(group) } else { None };
+        if let Some(ended) = &ended {
+            self.index_subscriptions(group, &ended.filters, &Filters::default());
+        }
         groups.left(peer, group);
         drop(groups);
         if let Some((_, before)) = ended.and_then(|ended| ended.before) {

@@ -22,19 +22,11 @@ pub(super) struct Focus {
 impl Focus {
     /// Returns `None` for an assertion about all topics and groups.
     pub(super) fn new(broker: &Broker, topic: Option<&str>, group: Option<&str>) -> Option<Self> {
-        let (mut subscribed, mut named) = (BTreeSet::new(), BTreeSet::from_iter(topic.map(str::to_owned)));
-        broker.consumers.each_subscription(|subscriber, subscribed_to| {
-            subscribed.insert(subscribed_to.to_owned());
-            if topic.is_none() && group == Some(subscriber) {
-                named.insert(subscribed_to.to_owned());
-            }
-        });
+        let mut named = BTreeSet::from_iter(topic.map(str::to_owned));
         if topic.is_none() {
+            broker.consumers.with_group(group?, |online| named.extend(online.topics().map(str::to_owned)));
             named.extend(broker.committed_topics(group?));
         }
-        let existing = broker.topics.sorted();
-        let all =
-            existing.configs().map(|config| &*config.topic_name).chain(subscribed.iter().map(String::as_str));
         // A topic that the group reads can be the wrong one only if it is empty.
         let is_suspect = |name: &&String| {
             topic.is_some()
@@ -42,6 +34,9 @@ impl Focus {
                     && broker.topics.get(name).is_none_or(|config| broker.message_count(&config) == 0)
         };
         let suspects: Vec<&String> = named.iter().filter(is_suspect).take(COMPARED_MAX).collect();
+        let (existing, subscribed) = (broker.topics.sorted(), broker.consumers.topics());
+        let all =
+            existing.configs().map(|config| &*config.topic_name).chain(subscribed.iter().map(|it| &**it));
         let is_similar = |other: &&str| suspects.iter().any(|name| are_confusable(name, other));
         let similar: Vec<String> = all.filter(is_similar).map(str::to_owned).collect();
         let topics: BTreeSet<String> = named.into_iter().chain(similar).collect_tree();

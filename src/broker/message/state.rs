@@ -4,9 +4,9 @@
 //! group's retry and dead-letter topics. The latest copy decides. A message is consumed only if this process has handed it to
 //! the group, it passed the group's filter, and the group then committed or acknowledged it without sending it back.
 
-use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use rmq_lite_admin::model::{ConsumptionState, DeadLetterState, DeadLetterStatus};
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -19,7 +19,6 @@ use crate::broker::name::{
 };
 use crate::broker::retry::resent::ResentFinder;
 use crate::broker::{Broker, transaction};
-use crate::collect::CollectTree as _;
 use crate::store::{PhysicalOffset, QueueOffset};
 use crate::wire::body::heartbeat::MessageModel;
 use crate::wire::fields::shorten;
@@ -326,9 +325,9 @@ impl<'a> StateReader<'a> {
             copies: Copies::new(broker, group),
             resent: ResentFinder::new(broker, PhysicalOffset(0)),
             lite: LitePositions::new(broker),
-            readers: HashMap::new(),
-            presence: HashMap::new(),
-            backlogs: HashMap::new(),
+            readers: HashMap::default(),
+            presence: HashMap::default(),
+            backlogs: HashMap::default(),
             has_other_readers: broker.member().is_some()
                 || broker.is_slave()
                 || broker.keys().slave_read_enable,
@@ -547,8 +546,10 @@ impl<'a> StateReader<'a> {
         } else {
             let named = broker.groups_of_topic(topic).map(Arc::from);
             let owner = topic.strip_prefix(DLQ_PREFIX).map(Arc::from);
-            let all: BTreeSet<Arc<str>> =
-                named.chain(broker.events.readers(topic)).chain(owner).collect_tree();
+            let mut all: Vec<Arc<str>> = named.chain(broker.events.readers(topic)).chain(owner).collect();
+            // Each source is sorted already, so this only merges them.
+            all.sort();
+            all.dedup();
             all.into_iter().filter(|group| !is_system_group(group)).collect()
         };
         self.readers.insert(topic.to_owned(), readers.clone());
@@ -558,7 +559,7 @@ impl<'a> StateReader<'a> {
     /// Says whether a group is online and subscribes only to other topics, so that its offsets in this one are stale.
     fn has_unsubscribed(&self, group: &str, topic: &str) -> bool {
         let reads_others = self.broker.consumers.with_group(group, |online| {
-            !online.subscriptions.is_empty() && !online.subscriptions.contains_key(topic)
+            !online.subscriptions.is_empty() && online.expression(topic).is_none()
         });
         reads_others == Some(true) && !topic.starts_with(RETRY_PREFIX)
     }

@@ -7,6 +7,7 @@ use crate::broker::idle::IdleScope;
 use crate::broker::message::search::{MessageState, Search, Wanted};
 use crate::store::QueueOffset;
 use crate::store::tests::reads::count_reads;
+use crate::wire::code::request;
 
 fn put(kit: &Kit, topic: &str, queue_id: i32, count: usize, properties: &[(&str, &str)]) {
     kit.broker.topics.create_in_send("TBW102", topic, 2).unwrap();
@@ -195,6 +196,34 @@ async fn groups_of_a_topic_follow_every_change() {
         let mut groups = offsets.groups_of_topic("T");
         groups.sort();
         assert_eq!(groups.concat(), expected);
+    }
+}
+
+#[tokio::test]
+async fn subscribers_of_a_topic_follow_every_change() {
+    let (kit, seed) = (Kit::start(&[]).await, fastrand::u64(..));
+    println!("seed {seed}");
+    let (consumers, mut random) = (&kit.broker.consumers, fastrand::Rng::with_seed(seed));
+    let (mut clients, topics) = ([kit.client().await, kit.client().await], ["T", "T1", "U"]);
+    for _ in 0..100 {
+        let (at, group) = (random.usize(..2), ["f", "g", "g1"][random.usize(..3)]);
+        let id = at.to_string();
+        if random.bool() {
+            clients[at].join(&id, group, topics[random.usize(..3)]).await;
+        } else {
+            clients[at]
+                .call(request::UNREGISTER_CLIENT, &[("clientID", &id), ("consumerGroup", group)], "")
+                .await;
+        }
+        let mut subscribed = Vec::new();
+        for topic in topics {
+            let mut expected = consumers.names();
+            expected.retain(|group| consumers.group(group).unwrap().subscriptions.contains_key(topic));
+            expected.sort();
+            assert_eq!(consumers.groups_of_topic(topic), expected);
+            subscribed.extend(expected.first().map(|_| topic));
+        }
+        assert_eq!(consumers.topics(), subscribed);
     }
 }
 
