@@ -4,6 +4,7 @@ use rmq_lite_text::suggest::nearest;
 
 use super::Broker;
 use super::doctor::{CodedFinding, Severity, differ_only_in_digits};
+use super::idle::{IdleScope, UnfinishedWork};
 use super::name::is_group_topic;
 
 /// Most findings of one response.
@@ -32,7 +33,14 @@ impl Broker {
         self.diagnose_failures(topic, group, &[])
     }
 
-    /// Does the same, but after the errors prefers the findings of the `failing` groups to those of earlier tests' groups.
+    /// Diagnoses an `idle` that has timed out. The groups that it waited for count as failing.
+    pub(crate) fn diagnose_work(&self, scope: &IdleScope, work: &UnfinishedWork) -> Diagnosis {
+        let unstarted = work.unstarted.iter().map(|(group, _)| &**group);
+        let busy: Vec<&str> = work.groups.iter().map(|(group, _)| &**group).chain(unstarted).collect();
+        self.diagnose_failures(scope.topic.as_deref(), scope.group.as_deref(), &busy)
+    }
+
+    /// As [`Self::diagnose`], but after the errors prefers the `failing` groups to those of earlier tests.
     pub(crate) fn diagnose_failures(
         &self,
         topic: Option<&str>,
@@ -47,7 +55,9 @@ impl Broker {
                 (Some(_), Some(_)) => is_of_topic && (is_of_group || finding.id.starts_with("transaction")),
                 (Some(_), None) => is_of_topic,
                 (None, Some(named)) => {
-                    let reads = |topic| self.consumers.groups_of_topic(topic).iter().any(|it| it == named);
+                    let reads = |topic| {
+                        self.consumers.with_group(named, |it| it.expression(topic).is_some()) == Some(true)
+                    };
                     is_of_group && (group.is_some() || topic.is_none_or(reads))
                 }
                 (None, None) => {
@@ -64,7 +74,7 @@ impl Broker {
             finding.severity == Severity::Error || finding.severity == Severity::Warning && is_of_failing
         };
         let (first, others): (Vec<_>, Vec<_>) =
-            self.findings_about(topic, group, &is_relevant).into_iter().partition(is_first);
+            self.findings_about(topic, group, failing, &is_relevant).into_iter().partition(is_first);
         let findings = first.into_iter().chain(others).take(FINDINGS_MAX).collect();
         Diagnosis { findings, similar_topic: topic.and_then(|topic| similar_topic(self, topic)) }
     }

@@ -303,6 +303,8 @@ struct Look<'a> {
     focus: Option<BTreeSet<String>>,
     /// The topic that a failed assertion names.
     asserted_topic: Option<&'a str>,
+    /// The groups that made an assertion fail. Their findings come first in each kind, so that its limit does not cut them.
+    failing: HashSet<&'a str>,
     /// Whether transactions of any topic matter despite a focus, as for an `idle` that names only a group.
     has_all_transactions: bool,
     online: OnceCell<BTreeMap<String, ConsumerGroup>>,
@@ -342,6 +344,7 @@ impl Broker {
         &self,
         topic: Option<&str>,
         group: Option<&str>,
+        failing: &[&str],
         is_relevant: &dyn Fn(&CodedFinding) -> bool,
     ) -> Vec<CodedFinding> {
         self.note_standstill_if_old();
@@ -354,7 +357,8 @@ impl Broker {
             },
             None => Look::at_all(self),
         };
-        let found = look.examine(|_| true, is_relevant);
+        let found =
+            Look { failing: failing.iter().copied().collect(), ..look }.examine(|_| true, is_relevant);
         self.log_once(&found, |_| true);
         found
     }
@@ -425,6 +429,7 @@ impl<'a> Look<'a> {
             groups,
             focus: None,
             asserted_topic: None,
+            failing: HashSet::new(),
             has_all_transactions: false,
             online: OnceCell::new(),
             topics: OnceCell::new(),
@@ -448,7 +453,12 @@ impl<'a> Look<'a> {
         is_relevant: &dyn Fn(&CodedFinding) -> bool,
     ) -> Vec<CodedFinding> {
         let of_kind = |kind: &'static Kind| {
-            let found = kind.look.map_or_else(|| access::symptoms(self, kind), |search| search(self));
+            let mut found = kind.look.map_or_else(|| access::symptoms(self, kind), |search| search(self));
+            if !self.failing.is_empty() {
+                found.sort_by_cached_key(|it| {
+                    it.evidence["group"].as_str().is_none_or(|group| !self.failing.contains(group))
+                });
+            }
             let found = found.into_iter().map(move |symptom| kind.finding(symptom.shortened()));
             let found: Vec<_> = found.filter(|finding| is_relevant(finding)).take(OF_A_KIND_MAX).collect();
             // Denials have a note of their own.

@@ -32,10 +32,18 @@ struct Level {
     from: i64,
     /// The topic of each message; `None` if it does not count.
     topics: VecDeque<Option<Arc<String>>>,
-    /// The queue offset of each message that has failed, and how often it has.
-    failures: VecDeque<(i64, i32)>,
+    failures: VecDeque<Failure>,
     /// The queue entry of the last message. It differs after the queue was replaced.
     last: Option<QueueEntry>,
+}
+
+/// A waiting message that has failed.
+#[derive(Debug)]
+struct Failure {
+    queue_offset: i64,
+    times: i32,
+    /// Checksum of the topic to which it was first sent.
+    origin: u32,
 }
 
 impl LevelCounts {
@@ -47,26 +55,27 @@ impl LevelCounts {
     }
 
     /// Returns the level and queue offset of the messages for some topics that have failed at least `failures_min` times: the
-    /// newest `max` of each topic in each level.
+    /// newest `max` of each topic in each level. Those that were first sent to `origin` are counted separately.
     pub(crate) fn failed(
         &self,
         broker: &Broker,
         is_meant: &dyn Fn(&str) -> bool,
+        origin: Option<&str>,
         failures_min: i32,
         max: usize,
     ) -> Vec<(i32, i64)> {
         let (levels, counts) = &mut *self.0.lock();
         update(broker, levels, counts);
-        let mut found = Vec::new();
+        let (mut found, origin) = (Vec::new(), origin.map(|topic| crc32fast::hash(topic.as_bytes())));
         for (level, waiting) in levels {
-            let mut taken = HashMap::<&str, usize>::new();
-            for (offset, _) in waiting.failures.iter().rev().filter(|(_, times)| *times >= failures_min) {
-                let topic = waiting.topics[(offset - waiting.from) as usize].as_deref();
+            let mut taken = HashMap::<(&str, bool), usize>::new();
+            for failure in waiting.failures.iter().rev().filter(|failure| failure.times >= failures_min) {
+                let topic = waiting.topics[(failure.queue_offset - waiting.from) as usize].as_deref();
                 let Some(topic) = topic.filter(|topic| is_meant(topic)) else { continue };
-                let taken = taken.entry(topic).or_default();
+                let taken = taken.entry((topic, Some(failure.origin) == origin)).or_default();
                 if *taken < max {
                     *taken += 1;
-                    found.push((*level, *offset));
+                    found.push((*level, failure.queue_offset));
                 }
             }
         }
@@ -111,7 +120,7 @@ impl Level {
             counts.remove(&topic);
         }
         let first_kept = self.from + gone as i64;
-        self.failures.drain(..self.failures.partition_point(|(offset, _)| *offset < first_kept));
+        self.failures.drain(..self.failures.partition_point(|failure| failure.queue_offset < first_kept));
         self.from = waiting.start;
         while self.end() < waiting.end {
             let batch = entries(self.end(), BATCH);
@@ -121,7 +130,12 @@ impl Level {
                 let bytes = store.read_record(entry.physical_offset).ok().flatten();
                 let record = bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok());
                 if let Some(retry) = record.as_ref().filter(|record| record.reconsume_times > 0) {
-                    self.failures.push_back((self.end(), retry.reconsume_times));
+                    let origin = retry.property(property_name::RETRY_TOPIC).unwrap_or_default();
+                    self.failures.push_back(Failure {
+                        queue_offset: self.end(),
+                        times: retry.reconsume_times,
+                        origin: crc32fast::hash(origin.as_bytes()),
+                    });
                 }
                 let topic = record.as_ref().and_then(|record| record.property(property_name::REAL_TOPIC));
                 self.topics.push_back(topic.map(|topic| counts.add(topic)));

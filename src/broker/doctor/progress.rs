@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::json;
 
 use super::{Look, Symptom, listed_names, queues_of, subject};
-use crate::broker::event::What;
+use crate::broker::event::{Event, EventSnapshot, Names, What};
 use crate::broker::lag::InvisibleMessages;
 use crate::broker::message::timeline::meant_for;
 use crate::broker::name::{RETRY_PREFIX, dlq_topic, normal_topic};
@@ -20,8 +20,10 @@ use rmq_lite_text::{CodedText, coded};
 
 /// Failures after which a message will hardly succeed.
 const FAILURES: i32 = 3;
-/// Most retries of a group that are read from one delay level.
+/// Most retries of a group that are read from one delay level, apart from as many of an assertion's topic.
 pub(super) const RETRIES_MAX: usize = 200;
+/// Most failures of a group in which the clients of one message are searched.
+const FAILURES_READ_MAX: usize = 1_000;
 /// Clients that are named as those that failed.
 const CLIENTS_MAX: usize = 5;
 
@@ -150,7 +152,12 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
     // How often each message has failed, and what it is; by group.
     let mut failing: BTreeMap<String, Vec<(i32, String, String)>> = BTreeMap::new();
     // A popped one is still in its retry topic, and is found there.
-    for delayed in look.broker.failing_retries(&|group| look.concerns_group(group), FAILURES, RETRIES_MAX) {
+    for delayed in look.broker.failing_retries(
+        &|group| look.concerns_group(group),
+        look.asserted_topic,
+        FAILURES,
+        RETRIES_MAX,
+    ) {
         if let Some(group) = delayed.group {
             failing.entry(group).or_default().push((
                 delayed.times,
@@ -166,7 +173,8 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             failing.entry(group.clone()).or_default().extend(come_back);
         }
     }
-    let failed_clients = LazyCell::new(|| failed_clients(look));
+    let events = LazyCell::new(|| look.broker.events.snapshot());
+    let failures = LazyCell::new(|| failures(&events));
     let found = |(group, mut failing): (String, Vec<(i32, String, String)>)| {
         failing.retain(|(times, ..)| *times >= FAILURES);
         let count = failing.len() as i64;
@@ -178,8 +186,7 @@ pub(super) fn retries_fail(look: &Look<'_>) -> Vec<Symptom> {
             )
         };
         let (_, (times, id, topic)) = failing.into_iter().map(|it| (relevance(&it.2), it)).max()?;
-        let clients = failed_clients.get(&group).into_iter().flatten();
-        let clients: Vec<String> = clients.take(CLIENTS_MAX).cloned().collect();
+        let clients = failures.get(&*group).map_or_default(|all| failed_clients(look, all, &topic, &id));
         let by = if clients.is_empty() {
             CodedText::default()
         } else {
@@ -233,13 +240,39 @@ fn come_back(look: &Look<'_>, group: &str, popped: &InvisibleMessages) -> Vec<(i
     all
 }
 
-/// Returns the clients that have sent messages back lately, by group.
-fn failed_clients(look: &Look<'_>) -> BTreeMap<String, BTreeSet<String>> {
-    let (events, mut clients) = (look.broker.events.snapshot(), BTreeMap::<_, BTreeSet<_>>::new());
-    for (_, names) in events.all().filter(|(event, _)| matches!(event.what, What::Failed { .. })) {
-        clients.entry(names.group.to_string()).or_default().insert(names.client.to_string());
+/// A message that a client has sent back: the event and its names.
+type Failure<'a> = (&'a Event, &'a Names);
+
+/// Returns the newest failures of each group, the newest first.
+fn failures(events: &EventSnapshot) -> BTreeMap<&str, Vec<Failure<'_>>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (event, names) in events.all().rev().filter(|(event, _)| matches!(event.what, What::Failed { .. })) {
+        let of_group = all.entry(&*names.group).or_default();
+        if of_group.len() < FAILURES_READ_MAX {
+            of_group.push((event, names));
+        }
     }
-    clients
+    all
+}
+
+/// Returns the clients that last sent one message or its retries back, sorted.
+fn failed_clients(look: &Look<'_>, failures: &[Failure<'_>], topic: &str, id: &str) -> Vec<String> {
+    let is_of_message = |(event, names): &&Failure<'_>| {
+        let bytes = look.broker.record_in_queue(&names.topic, event.queue_id, event.from);
+        bytes.as_ref().and_then(|bytes| MessageRecord::decode(bytes).ok()).is_some_and(|record| {
+            // A topic that was deleted and created again uses its queue offsets again.
+            record.physical_offset < event.log_end
+                && record.message_id() == id
+                && normal_topic(meant_for(&record), &names.group) == topic
+        })
+    };
+    let mut clients = BTreeSet::new();
+    for (_, names) in failures.iter().filter(is_of_message) {
+        if clients.len() < CLIENTS_MAX {
+            clients.insert(names.client.to_string());
+        }
+    }
+    Vec::from_iter(clients)
 }
 
 /// Groups with messages that they have given up.

@@ -250,15 +250,16 @@ impl Broker {
     }
 
     /// Returns the waiting retries of some groups that have failed at least `failures_min` times, without popped ones. Of a
-    /// group's retries in one delay level it reads the newest `max`, and so it does of all timers.
+    /// group's retries in one delay level it reads the newest `max` from `topic` and as many others, and `max` of all timers.
     pub(crate) fn failing_retries(
         &self,
         is_meant: &dyn Fn(&str) -> bool,
+        topic: Option<&str>,
         failures_min: i32,
         max: usize,
     ) -> Vec<DelayedMessage> {
         let is_retry_topic = |topic: &str| topic.strip_prefix(name::RETRY_PREFIX).is_some_and(is_meant);
-        let in_levels = self.level_counts.failed(self, &is_retry_topic, failures_min, max).into_iter();
+        let in_levels = self.level_counts.failed(self, &is_retry_topic, topic, failures_min, max).into_iter();
         let in_levels = in_levels.filter_map(|(level, offset)| {
             let entry = self.waiting_entry(level, offset)?;
             self.delayed(entry.physical_offset, Some(level), entry.tags_code)

@@ -154,8 +154,7 @@ async fn idle(
                     "only the leader of a Raft group can count pending messages, and this server has none"
                 )));
             }
-            let diagnosis =
-                read(move || broker.diagnose(scope.topic.as_deref(), scope.group.as_deref())).await?;
+            let (diagnosis, work) = read(move || (broker.diagnose_work(&scope, &work), work)).await?;
             return Err(timed_out(work, timeout, visible::diagnosis(diagnosis, &caller)));
         }
         let busy = scope.of_busy_group(&work).map(Arc::new);

@@ -1,4 +1,4 @@
-//! The doctor's findings in a failed `await`.
+//! The doctor's findings in a failed `await` or `idle`.
 
 use rmq_lite::config::Settings;
 use serde_json::{Value, json};
@@ -30,6 +30,14 @@ async fn begin_with_the_group_that_fails_the_message() {
     ok(&rig, "await", json!({"topic": "T", "tag": "z", "state": "dead"})).await;
     let found = evidence(&rig, "z", "dead-letters").await;
     assert_eq!(found.iter().map(|it| &it["group"]).collect::<Vec<_>>(), ["z", "a", "b"]);
+    for group in ["a", "b"] {
+        commit(&rig, group, "T", 0, 4).await;
+    }
+    let (status, problem) = call(&rig, "idle", json!({"timeout": "1ms"})).await;
+    assert_eq!(status, 408, "{problem}");
+    let groups: Vec<_> =
+        problem["findings"].as_array().unwrap().iter().map(|it| &it["evidence"]["group"]).collect();
+    assert_eq!(groups, ["c", "a", "b"], "only c has pending messages");
     rig.server.stop().await;
 }
 

@@ -3,8 +3,10 @@
 use super::*;
 use crate::broker::doctor::progress::RETRIES_MAX;
 use crate::broker::doctor::transactions::HALVES_MAX;
+use crate::broker::event::What;
 use crate::broker::tests::kit::RawClient;
 use crate::store::tests::reads::count_reads;
+use crate::wire::message::MessageRecord;
 
 fn diagnosis(kit: &Kit, topic: Option<&str>, group: Option<&str>) -> Vec<&'static str> {
     kit.broker.diagnose(topic, group).findings.iter().map(|coded| coded.finding.id).collect()
@@ -99,7 +101,7 @@ async fn other_delayed_messages_do_not_hide_a_failing_retry() {
         send_retry(&mut client, ("g", "T"), 3, delay).await;
         assert_eq!(failing_groups(kit.broker.coded_findings(PATIENCE)), ["g"], "{delay:?}");
         assert_eq!(failing_groups(kit.broker.diagnose(Some("T"), None).findings), ["g"], "{delay:?}");
-        let (_, reads) = count_reads(|| kit.broker.failing_retries(&|_| true, 3, 10));
+        let (_, reads) = count_reads(|| kit.broker.failing_retries(&|_| true, None, 3, 10));
         assert!(reads <= 10, "{delay:?}: {reads}");
     }
 }
@@ -135,10 +137,10 @@ async fn failures_in_other_topics_do_not_hide_one() {
         client.join("c", &group, "T").await;
         send_retry(&mut client, (&group, "earlier"), 4, "DELAY\u{1}16").await;
     }
+    send_retry(&mut client, ("g", "T"), 3, "DELAY\u{1}16").await;
     for _ in 0..RETRIES_MAX {
         send_retry(&mut client, ("g", "earlier"), 4, "DELAY\u{1}16").await;
     }
-    send_retry(&mut client, ("g", "T"), 3, "DELAY\u{1}16").await;
     // A name that may be a misspelling is checked too.
     kit.topic("t", 1, &[], "");
     send_retry(&mut client, ("g", "t"), 4, "DELAY\u{1}16").await;
@@ -148,12 +150,63 @@ async fn failures_in_other_topics_do_not_hide_one() {
 }
 
 #[tokio::test]
+async fn retries_of_many_earlier_topics_share_one_limit() {
+    let kit = Kit::start(&[]).await;
+    let mut client = kit.client().await;
+    client.join("c", "g", "T").await;
+    for topic in ["T", "T", "T", "a", "b", "c"] {
+        send_retry(&mut client, ("g", topic), 3, "DELAY\u{1}16").await;
+    }
+    let read = kit.broker.failing_retries(&|_| true, Some("T"), 3, 2);
+    assert_eq!(read.iter().map(|it| &*it.message.topic).collect::<Vec<_>>(), ["c", "b", "T", "T"]);
+}
+
+#[tokio::test]
+async fn the_limit_of_a_kind_does_not_cut_a_failing_group() {
+    let kit = Kit::start(&[]).await;
+    kit.topic("T", 1, &["one"], "");
+    for group in (0..OF_A_KIND_MAX).map(|test| format!("earlier-{test}")).chain(["z".to_owned()]) {
+        kit.broker.groups.get_or_create(&group, true).unwrap();
+        kit.broker.offsets.commit(&group, "T", 0, QueueOffset(5));
+    }
+    for topic in [None, Some("T")] {
+        let findings = kit.broker.diagnose_failures(topic, None, &["z"]).findings;
+        assert_eq!(findings[0].finding.evidence["group"], "z", "{topic:?}");
+    }
+}
+
+#[tokio::test]
+async fn only_clients_that_failed_the_message_are_named() {
+    let kit = Kit::start(&[("messageIndexEnable", "false")]).await;
+    let mut clients = [kit.client().await, kit.client().await, kit.client().await];
+    let [earlier, first, second] = &mut clients;
+    first.join("c", "g", "T").await;
+    for (client, id, failures) in [(earlier, "other", 0), (first, "K", 1)] {
+        let at = kit.broker.store.max_physical_offset().0;
+        kit.put_strange("T", &format!("UNIQ_KEY\u{1}{id}\u{2}"), |message| {
+            message.reconsume_times = failures;
+        });
+        client.send_back(at, if id == "K" { "1" } else { "18" }).await;
+    }
+    kit.clock.travel(Duration::from_secs(1));
+    let retry = kit.records("%RETRY%g", 0, 1).await.remove(0);
+    second.send_back(MessageRecord::decode(&retry).unwrap().physical_offset, "18").await;
+    let events = kit.broker.events.snapshot();
+    let failed = events.all().filter(|(event, _)| matches!(event.what, What::Failed { .. }));
+    let mut expected: Vec<_> = failed.skip(1).map(|(_, names)| names.client.to_string()).collect();
+    expected.sort();
+    let findings = kit.broker.coded_findings(PATIENCE);
+    let found = findings.iter().find(|it| it.finding.id == "retries-fail").unwrap();
+    assert_eq!((&found.finding.evidence["clients"], expected.len()), (&serde_json::json!(expected), 2));
+}
+
+#[tokio::test]
 async fn a_delivered_retry_leaves_its_delay_level() {
     let kit = Kit::start(&[]).await;
     let mut client = kit.client().await;
     client.join("c", "g", "T").await;
     let waiting =
-        || kit.broker.failing_retries(&|_| true, 3, 9).iter().map(|it| it.times).collect::<Vec<_>>();
+        || kit.broker.failing_retries(&|_| true, None, 3, 9).iter().map(|it| it.times).collect::<Vec<_>>();
     // The level's delay is ten minutes.
     for (failures, expected) in [(3, &[3][..]), (4, &[4, 3]), (5, &[5, 4])] {
         send_retry(&mut client, ("g", "T"), failures, "DELAY\u{1}14").await;
