@@ -3,7 +3,6 @@ package rmqlite;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
@@ -102,7 +101,7 @@ class ClusteringTest extends ClientTest {
         Received stays = consume(server, group, topic, "*");
         awaitSplit(topic, QUEUES, stays);
         Peer dies = closing(Peer.start(Map.of(), "consume", server.namesrv(), group, topic));
-        dies.awaitLine("started", Duration.ofSeconds(30));
+        dies.awaitLine("started");
         awaitSplit(topic, QUEUES / 2, stays);
         DefaultMQProducer producer = producer(server);
         List<String> first = sendToEveryQueue(producer, topic, "first", 5);

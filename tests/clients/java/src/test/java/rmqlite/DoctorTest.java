@@ -314,7 +314,7 @@ class DoctorTest extends ClientTest {
         String topic = Admin.of(server).createTopic(server, "orders", 2);
         for (int i = 0; i < 2; i++) {
             Peer peer = closing(Peer.start(Map.of("rocketmq.client.name", "same"), "consume", server.namesrv(), "billing", topic));
-            peer.awaitLine("started", SOON.multipliedBy(2));
+            peer.awaitLine("started");
         }
         finds("client-id-shared", "two consumers in group 'billing' share the client ID ");
     }

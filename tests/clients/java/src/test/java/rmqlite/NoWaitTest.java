@@ -138,7 +138,7 @@ class NoWaitTest extends ClientTest {
         String topic = Admin.of(server).createTopic(server, Names.unique("locks"), 4);
         String group = Names.unique("g");
         Peer dies = closing(Peer.start(Map.of(), "consume-orderly", server.namesrv(), group, topic));
-        dies.awaitLine("started", Duration.ofSeconds(30));
+        dies.awaitLine("started");
         DefaultMQProducer producer = producer(server);
         List<String> first = new ArrayList<>();
         for (int i = 0; i < 16; i++) {

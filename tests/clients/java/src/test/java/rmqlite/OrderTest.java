@@ -215,7 +215,7 @@ class OrderTest extends ClientTest {
         String topic = Admin.of(server).createTopic(server, Names.unique("crash"), 4);
         String group = Names.unique("g");
         Peer dies = closing(Peer.start(Map.of(), "consume-orderly", server.namesrv(), group, topic));
-        dies.awaitLine("started", SOON.plusSeconds(30));
+        dies.awaitLine("started");
         DefaultMQProducer producer = producer(server);
         List<String> sent = send(producer, topic, 0, 5);
         Until.holds("the peer consumes", SOON.plusSeconds(20), () -> dies.got().containsAll(sent));

@@ -25,6 +25,9 @@ import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 /** A client in a process of its own: one that can die without a word, or one that needs other system properties. */
 final class Peer implements AutoCloseable {
+    /** A new JVM competes with all other tests for the cores, and can take half a minute to start a client. */
+    private static final Duration LINE_TIMEOUT = Duration.ofSeconds(90);
+
     private final Process process;
     private final Thread reader;
     private final List<String> lines = Collections.synchronizedList(new ArrayList<>());
@@ -56,9 +59,9 @@ final class Peer implements AutoCloseable {
         return new Peer(new ProcessBuilder(command).redirectErrorStream(true).start());
     }
 
-    void awaitLine(String line, Duration bound) {
+    void awaitLine(String line) {
         try {
-            Until.holds("the peer says " + line, bound, () -> lines.contains(line));
+            Until.holds("the peer says " + line, LINE_TIMEOUT, () -> lines.contains(line));
         } catch (AssertionError late) {
             throw new AssertionError(late.getMessage() + "; it said " + new ArrayList<>(lines), late);
         }
@@ -133,6 +136,7 @@ final class Peer implements AutoCloseable {
         DefaultMQProducer producer = new DefaultMQProducer("pg_" + topic);
         producer.setNamesrvAddr(namesrv);
         producer.setMqClientApiTimeout(10_000);
+        producer.setSendMsgTimeout(30_000);
         producer.start();
         List<String> bodies = new ArrayList<>();
         List<Message> batch = new ArrayList<>();

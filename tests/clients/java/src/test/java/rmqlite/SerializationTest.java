@@ -1,6 +1,5 @@
 package rmqlite;
 
-import java.time.Duration;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 
@@ -11,7 +10,7 @@ class SerializationTest extends ClientTest {
     void rocketmqHeadersWork() throws Exception {
         Peer peer = closing(Peer.start(Map.of("rocketmq.serialize.type", "ROCKETMQ"),
             "round-trip", Server.shared().namesrv(), Names.unique("binary")));
-        peer.awaitLine("serialize type ROCKETMQ", Duration.ofSeconds(30));
-        peer.awaitLine("all came, from 4 queues", Duration.ofSeconds(30).plus(SOON));
+        peer.awaitLine("serialize type ROCKETMQ");
+        peer.awaitLine("all came, from 4 queues");
     }
 }
