@@ -43,6 +43,10 @@ class StaticBuild(unittest.TestCase):
         self.assertLess(int(size, 16), 64 << 10, "was it built with RUSTFLAGS, which override .cargo/config.toml?")
 
     @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
+    def test_it_has_no_symbol_table(self):
+        self.assertNotIn(".symtab", readelf("--sections"))
+
+    @unittest.skipUnless(sys.platform == "linux", "reads an ELF file")
     def test_relocated_addresses_are_read_only(self):
         self.assertIn("GNU_RELRO", readelf("--segments"))
         self.assertRegex(readelf("--dynamic"), "BIND_NOW|no dynamic section")
