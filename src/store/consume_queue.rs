@@ -18,12 +18,16 @@
 
 pub(crate) mod after_cut;
 mod ends;
+mod flush;
 pub(super) mod in_memory;
+mod read;
 
 use std::fs::File;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub(crate) use read::Units;
 
 use super::disk::{FileSystem, file_name, list_offsets};
 use super::gaps::GapSlot;
@@ -40,8 +44,6 @@ const PAGE_BYTES: u64 = 4_096;
 const SPACE_BYTES: u64 = 16_384;
 /// The share of the windows that only busy queues get.
 const BUSY_WINDOWS_ONE_IN: usize = 128;
-/// Single reads in a row within one window after which it is mapped; more than a binary search makes there.
-const SINGLE_READS_MAX: u32 = 16;
 /// Size field of a blank entry.
 const BLANK_SIZE: i32 = i32::MAX;
 /// The entry in place of a message that is not there.
@@ -182,25 +184,6 @@ pub(crate) enum Appended {
     Already,
     /// Its queue offset is impossible.
     Impossible,
-}
-
-/// A run of entries, for reading.
-pub(crate) enum Units {
-    /// Bytes of a mapping.
-    Mapped(Arc<MappedFile>, std::ops::Range<usize>),
-    /// Bytes read from the file.
-    Copied(Vec<u8>),
-}
-
-impl Units {
-    /// Returns the entries in order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = QueueEntry> + Clone {
-        let bytes = match self {
-            Self::Mapped(file, range) => &file.bytes()[range.clone()],
-            Self::Copied(bytes) => bytes.as_slice(),
-        };
-        bytes.as_chunks::<UNIT_BYTES>().0.iter().map(decode_unit)
-    }
 }
 
 /// Reads one entry.
@@ -497,11 +480,12 @@ impl ConsumeQueue {
         self.write_out_locked(space, files)?;
         let byte = index * UNIT_BYTES as i64;
         let in_file = byte as u64 % space.file_bytes;
-        if files.kept.is_some() && begins_later_page(in_file) {
-            self.map_kept_file(space, files, byte);
-        }
         if let Some(kept) = files.kept.as_ref().filter(|kept| kept.start == byte - in_file as i64) {
-            return kept.file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte));
+            let window = begins_later_page(in_file).then(|| self.map_kept_file(space, &kept.file, byte));
+            let Some((window, end)) = window.flatten() else {
+                return kept.file.write_all_at(unit, in_file).map_err(self.io_error("write", space, byte));
+            };
+            (files.window, files.space, files.kept) = (Some(window), end, None);
         }
         let window = if let Some(window) = &mut files.window {
             if byte + UNIT_BYTES as i64 > files.space {
@@ -534,19 +518,14 @@ impl ConsumeQueue {
         Ok(())
     }
 
-    /// Replaces the open file by a window for the entry at `byte`, if there is one now. After a failure the file stays.
+    /// Returns a window for the entry at `byte` and the end of its allocated space, if both can be had now.
     #[cold]
-    fn map_kept_file(&self, space: &QueueSpace, files: &mut Files, byte: i64) {
-        let start = byte - byte.rem_euclid(space.file_bytes as i64);
-        let Some(KeptFile { file, .. }) = files.kept.as_ref().filter(|kept| kept.start == start) else {
-            return;
-        };
+    fn map_kept_file(&self, space: &QueueSpace, file: &File, byte: i64) -> Option<(Appender, i64)> {
         let Ok(Some(window)) = self.map(space, file, byte, byte, space.window_limit) else {
-            return space.windows_wanted.store(true, Ordering::Relaxed);
+            space.windows_wanted.store(true, Ordering::Relaxed);
+            return None;
         };
-        if let Ok(end) = self.take_space(space, file, byte) {
-            (files.window, files.space, files.kept) = (Some(window), end, None);
-        }
+        Some((window, self.take_space(space, file, byte).ok()?))
     }
 
     /// Does the slow part of a new queue's first append: creates and maps its file. The caller holds the dispatcher's lock.
@@ -613,126 +592,6 @@ impl ConsumeQueue {
         Ok(file)
     }
 
-    /// Returns entries from `from` on, at most `count`, and fewer where a file or window ends; `None` when the queue
-    /// has none there. `sequential` says that the caller will read on behind them, so that a window is worth mapping.
-    pub(crate) fn units(
-        &self,
-        space: &QueueSpace,
-        from: i64,
-        count: usize,
-        sequential: bool,
-    ) -> Result<Option<Units>, Error> {
-        let max = self.max();
-        let count = max.saturating_sub(from).min(i64::try_from(count).unwrap_or(i64::MAX));
-        if from < 0 || count <= 0 {
-            return Ok(None);
-        }
-        let byte = from * UNIT_BYTES as i64;
-        let mut files = self.files();
-        if files.first.is_none_or(|first| byte < first) {
-            return Ok(None);
-        }
-        let bytes = count as usize * UNIT_BYTES;
-        if files.memory.is_some() {
-            return Ok(files.units_in_memory(byte, bytes, sequential));
-        }
-        let within = |file: &Arc<MappedFile>| {
-            let at = usize::try_from(byte - file.offset()).ok()?;
-            let end = file.published().min(at + bytes);
-            (at < end).then(|| Units::Mapped(Arc::clone(file), at..end))
-        };
-        let mapped = files.window.as_ref().and_then(|window| within(window.file()));
-        if let Some(units) = mapped.or_else(|| files.reading.as_ref().and_then(within)) {
-            return Ok(Some(units));
-        }
-        let in_file = byte as u64 % space.file_bytes;
-        let copy = |file: &File| {
-            let mut copied = vec![0; bytes.min((space.file_bytes - in_file) as usize)];
-            file.read_exact_at(&mut copied, in_file).map_err(self.io_error("read", space, byte))?;
-            Ok(Some(Units::Copied(copied)))
-        };
-        if !sequential
-            && let Some(kept) = files.kept.as_ref().filter(|kept| kept.start == byte - in_file as i64)
-        {
-            return copy(&kept.file);
-        }
-        let Ok(file) = self.open(space, byte) else {
-            // The volume may be read-only; a window would need a writable file.
-            drop(files);
-            return copy(&self.open_to_read(space, byte)?);
-        };
-        let (window_at, (last_at, reads)) = (byte - (in_file % WINDOW_BYTES) as i64, files.single_reads);
-        let reads = if window_at == last_at { reads + 1 } else { 1 };
-        files.single_reads = (window_at, reads % SINGLE_READS_MAX);
-        if sequential || reads == SINGLE_READS_MAX {
-            files.reading = self
-                .map(space, &file, byte, max * UNIT_BYTES as i64, space.usual_window_limit())?
-                .map(|window| Arc::clone(window.file()));
-            if let Some(units) = files.reading.as_ref().and_then(within) {
-                return Ok(Some(units));
-            }
-        }
-        drop(files);
-        copy(&file)
-    }
-
-    /// Returns the entry at `index`, if the queue has it.
-    pub(crate) fn unit(&self, space: &QueueSpace, index: i64) -> Result<Option<QueueEntry>, Error> {
-        if index < 0 {
-            return Ok(None);
-        }
-        Ok(self.units(space, index, 1, false)?.and_then(|units| units.iter().next()))
-    }
-
-    /// Returns the first index in `low..high` for whose entry `is_right` returns true; `high` when there is none. It
-    /// must then be true for all later entries, too.
-    pub(crate) fn partition(
-        &self,
-        space: &QueueSpace,
-        (mut low, mut high): (i64, i64),
-        is_right: impl Fn(&QueueEntry) -> bool,
-    ) -> Result<i64, Error> {
-        while low < high {
-            let middle = low + (high - low) / 2;
-            if self.unit(space, middle)?.is_some_and(|entry| is_right(&entry)) {
-                high = middle;
-            } else {
-                low = middle + 1;
-            }
-        }
-        Ok(low)
-    }
-
-    /// Flushes the present entries if at least `least_pages` pages of them wait; returns whether none of them waits any
-    /// more.
-    pub(crate) fn flush(&self, space: &QueueSpace, least_pages: u32) -> Result<bool, Error> {
-        let max = self.max();
-        let flushed = self.flushed.load(Ordering::Relaxed);
-        let page = |index: i64| index * UNIT_BYTES as i64 / 4_096;
-        if max <= flushed || self.is_dead() || page(max) - page(flushed) < i64::from(least_pages) {
-            return Ok(max <= flushed || self.is_dead());
-        }
-        let mut byte = flushed * UNIT_BYTES as i64;
-        while byte < max * UNIT_BYTES as i64 {
-            let path = self.path(space, byte);
-            match space.disk.open(&path) {
-                Ok(file) => space.disk.sync(&file).map_err(Error::io("flush", &path))?,
-                // Deleted meanwhile, with its topic or because it is old.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                Err(error) => return Err(Error::io("open", &path)(error)),
-            }
-            byte += space.file_bytes as i64 - byte.rem_euclid(space.file_bytes as i64);
-        }
-        self.flushed.fetch_max(max, Ordering::Relaxed);
-        Ok(true)
-    }
-
-    /// Notes that everything before `end` was flushed by other means, with the names of the files before `files_end`.
-    pub(crate) fn set_flushed(&self, (end, files_end): (i64, i64)) {
-        self.flushed.fetch_max(end, Ordering::Relaxed);
-        self.set_named(files_end);
-    }
-
     /// Returns how far the queue goes: one past its last entry, and one past its last file.
     pub(crate) fn ends(&self) -> (i64, i64) {
         (self.max(), self.files().end)
@@ -742,25 +601,6 @@ impl ConsumeQueue {
     pub(crate) fn files_range(&self) -> Option<(i64, i64)> {
         let files = self.files();
         files.first.map(|first| (first, files.end))
-    }
-
-    /// Returns the queue's directory and one past its last file, if the names of some of its files may not be on the
-    /// disk.
-    pub(crate) fn unnamed(&self, space: &QueueSpace) -> Option<(PathBuf, i64)> {
-        let files = self.files();
-        (files.end > files.named).then(|| (self.dir(space), files.end))
-    }
-
-    /// Says whether all its entries and the names of its files are flushed.
-    pub(super) fn is_on_disk(&self) -> bool {
-        let files = self.files();
-        self.max() <= self.flushed.load(Ordering::Relaxed) && files.end <= files.named
-    }
-
-    /// Notes that the names of all files before `files_end` are on the disk.
-    pub(crate) fn set_named(&self, files_end: i64) {
-        let mut files = self.files();
-        files.named = files.named.max(files_end.min(files.end));
     }
 
     /// Releases the windows and the open file of a queue to which nothing was appended since the last call.
