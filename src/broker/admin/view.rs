@@ -249,14 +249,10 @@ impl View for BrokerView {
     fn own_readers(&self, topics: &[&str]) -> Vec<Vec<(String, bool)>> {
         let broker = &self.broker;
         let readers = |topic: &&str| {
-            let mut groups = broker.consumers.groups_of_topic(topic);
-            groups.extend(
-                broker.offsets.groups_of_topic(topic).into_iter().filter(|group| broker.knows_group(group)),
-            );
-            groups.extend(broker.lite_groups(topic));
-            groups.retain(|group| !is_system_group(group));
+            let mut groups: Vec<String> = broker.groups_of_topic(topic).collect();
             groups.sort_unstable();
             groups.dedup();
+            groups.retain(|group| !is_system_group(group) && broker.knows_group(group));
             let with_offsets = |group: String| {
                 let has_offsets = broker.keeps_offsets_of(&group);
                 (group, has_offsets)
