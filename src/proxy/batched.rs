@@ -249,6 +249,25 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_closing_connection_writes_the_response_that_waited_for_a_consumer() {
+        let (server, mut client) = duplex(1_024);
+        let mut connection = Batched::new(server, Clock::new(), |mut stream| {
+            Box::pin(async move {
+                note_woken_consumer();
+                stream.write_all(b"response").await?;
+                pending::<io::Result<()>>().await
+            })
+        });
+        assert!((&mut connection).now_or_never().is_none());
+        assert!(client.read_u8().now_or_never().is_none());
+        poll_fn(|context| connection.poll_write(context)).await.unwrap();
+        drop(connection);
+        let mut read = String::new();
+        client.read_to_string(&mut read).await.unwrap();
+        assert_eq!(read, "response");
+    }
+
     #[tokio::test]
     async fn a_failed_write_ends_the_connection() {
         let (server, _) = duplex(1);

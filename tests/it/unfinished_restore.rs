@@ -1,8 +1,10 @@
 //! A restore that has failed half-way: whatever opens the store next completes it or says so.
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
 
 use crate::cli::Home;
+use crate::dledger::until;
 use crate::model::process::Process;
 
 const MESSAGES: usize = 200;
@@ -63,6 +65,31 @@ async fn start_of_the_master_waits_for_one_that_is_running() {
     };
     tokio::join!(server.try_http("POST", "restore", json!({"name": "a"}).to_string()), restart);
     assert_eq!(server.get("topics/T").await["messages"], MESSAGES);
+}
+
+/// The restore waits for the lagging slave, and its client disconnects meanwhile.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_that_disconnects_leaves_none() {
+    let server = Process::start(&["--slave"]).await;
+    server.send("T", 0, "restored", &[]).await;
+    server.post("snapshot", json!({"name": "a"})).await;
+    server.post("replication", json!({"lag_ms": 60_000})).await;
+    server.send("T", 0, "dropped", &[]).await;
+    let journal = server.store().join("restore.journal");
+    let mut client =
+        tokio::net::TcpStream::connect(server.web().trim_start_matches("http://")).await.unwrap();
+    let request = "POST /api/v1/restore HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+                   Content-Length: 12\r\n\r\n{\"name\":\"a\"}";
+    client.write_all(request.as_bytes()).await.unwrap();
+    let state = async || {
+        let (_, topic) = server.try_http("GET", "topics/T", String::new()).await;
+        (journal.exists(), serde_json::from_str::<Value>(&topic).unwrap()["messages"] == 1)
+    };
+    until("the restore begins", async || (state().await != (false, false)).then_some(())).await;
+    drop(client);
+    until("the restore ends", async || (state().await == (false, true)).then_some(())).await;
+    server.send("T", 0, "later", &[]).await;
+    assert_eq!(server.bodies("T").await, ["restored", "later"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -93,6 +93,53 @@ async fn journal_holds_only_records_that_are_not_in_the_flushed_log() {
     assert_eq!((numbers(&kit, "T"), numbers(&kit, "Later")), ((0..45).collect(), Vec::new()));
 }
 
+/// The headers are spelled out, so that a renamed or newly required field fails here.
+#[tokio::test]
+async fn journals_of_earlier_releases_are_completed() {
+    for refers_to_log in [false, true] {
+        let kit = start().await;
+        put(&kit, "T", 0..3);
+        kit.broker.store.flush_all().unwrap();
+        let records = kit.broker.take_snapshot().records;
+        put(&kit, "T", 3..5);
+        let mut header = serde_json::json!({
+            "format": "rmq-lite restore journal 1",
+            "keeps_topics": false, "keeps_groups": false, "skew_ms": 0, "topics_in_use": [],
+            "snapshot": {
+                "taken_ms": FAR_FUTURE_MS, "skew_ms": 0, "records": 3,
+                "topics": [{"topicName": "T", "readQueueNums": 2, "writeQueueNums": 2, "perm": 6}],
+                "groups": [{"groupName": "G", "retryMaxTimes": 3}],
+                "progress": {"T@G": {"0": 2}},
+                "unacknowledged": [{"topic": "T", "group": "G", "queueId": 0, "offsets": [1]}],
+                "request_modes": [{"topic": "T", "consumerGroup": "G", "mode": "POP", "popShareQueueNum": 4}],
+                "has_all_request_modes": true,
+                "forbidden": [["G", "Secret"]],
+            },
+        });
+        let mut own = &records[..];
+        if refers_to_log {
+            header["format"] = "rmq-lite restore journal 2".into();
+            let (first, second) = (records[0].len(), records[1].len());
+            header["stretches"] = serde_json::json!([[0, first + second], [null, records[2].len()]]);
+            own = &records[2..];
+        }
+        let journal = [format!("{header}\n").as_bytes(), &own.concat()].concat();
+        std::fs::write(kit.broker.journal_path(), journal).unwrap();
+
+        let kit = kit.killed().await;
+        assert!(complete(&kit));
+        assert_eq!(numbers(&kit, "T"), [0, 1, 2]);
+        let after = kit.broker.take_snapshot();
+        let start = kit.broker.store.min_offset_in_queue("T", 0).0;
+        assert_eq!(kit.broker.topics.get("T").unwrap().read_queue_nums, 2);
+        assert_eq!(kit.broker.groups.with("G", |group| group.retry_max_times), Some(3));
+        assert_eq!(after.progress["T@G"][&0], start + 2);
+        assert_eq!(numbers(&kit, "%RETRY%G_T"), [1]);
+        assert_eq!(Vec::from_iter(after.request_modes.iter().map(|it| it.pop_share_queue_num)), [4]);
+        assert_eq!(after.forbidden, [("G".to_owned(), "Secret".to_owned())]);
+    }
+}
+
 #[tokio::test]
 async fn journal_holds_the_records_of_deleted_files() {
     let kit = start().await;
