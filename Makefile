@@ -15,15 +15,15 @@ TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # BUILD_TARGET=x86_64-unknown-linux-musl builds and tests the static binary of the container image instead.
 BIN = $(TARGET_DIR)/$(if $(BUILD_TARGET),$(BUILD_TARGET)/)$(PROFILE)/rmq-lite
 
-# What `make test-all` adds to `make test`, besides `clients` and `cargo-install`, in lists that can run side by side.
-WAITING := ui libraries
-# `packages` is here only to make the lists equally long.
-APACHE := packages handover mixed proto releases verdicts instructions image
-# These two share cargo's debug directory, so one follows the other. Only the second needs `build`.
-COMPILING := lints lints-platforms dependencies portable temporary
-COMPILED := race pgo
+# What `make test-all` adds to `make test`, after `lints`, `cargo-install` and `remoting-clients`: three lists that can run side by
+# side. The first two take equally long.
+USER_STEPS := other-clients libraries packages
+PEER_STEPS := ui handover mixed proto releases verdicts instructions image
+# These share cargo's debug directory, so one follows the other.
+CARGO_STEPS := portable temporary race pgo lints-platforms dependencies
+STEPS := lints cargo-install remoting-clients $(USER_STEPS) $(PEER_STEPS) $(CARGO_STEPS)
 
-.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients cargo-install $(WAITING) $(APACHE) $(COMPILING) $(COMPILED) dist bench docker clean
+.PHONY: start compilers build test test-all test-platforms check steps format rust scenario clients $(STEPS) dist bench docker clean
 
 start: build
 	@exec $(BIN) start
@@ -37,16 +37,15 @@ build: compilers
 
 test: format rust scenario
 
-test-all: test clients cargo-install $(WAITING) $(COMPILING) $(COMPILED) $(APACHE)
+test-all: test $(STEPS)
 
 check: format lints rust ui dependencies
 
 # The lists, a line each.
 steps:
-	@echo $(WAITING)
-	@echo $(APACHE)
-	@echo $(COMPILING)
-	@echo $(COMPILED)
+	@echo $(USER_STEPS)
+	@echo $(PEER_STEPS)
+	@echo $(CARGO_STEPS)
 
 format:
 	$(CARGO) fmt --all --check
@@ -107,8 +106,13 @@ dist:
 dependencies:
 	./tests/dependencies.sh
 
-clients: build
-	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.5.0 java-5.3.3 java-4.9.8 go first-steps grpc lessons kill-loop raft-kill-loop
+clients: remoting-clients other-clients
+
+remoting-clients: build
+	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh java-5.5.0 java-5.3.3 java-4.9.8 go
+
+other-clients: build
+	RMQ_LITE_BIN=$(BIN) ./tests/clients/run.sh first-steps grpc lessons kill-loop raft-kill-loop
 
 releases: build
 	cd tests/releases && RMQ_LITE_BIN=$(BIN) python3 -m unittest
