@@ -64,9 +64,24 @@ impl<S, F> Batched<S, F> {
 impl<S: AsyncWrite + Unpin, F> Batched<S, F> {
     /// Writes what the socket takes now, even if the calls have used up the task's budget: the connection may be closed before
     /// the next poll.
-    pub(super) fn poll_write(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_write(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let write = poll_fn(|context| self.socket.lock().poll_write_batch(context));
         pin!(coop::unconstrained(write)).poll(context)
+    }
+
+    /// Returns how the connection has ended, or `None` as soon as `closed` is complete.
+    pub(super) async fn serve_until(&mut self, closed: impl Future<Output = ()>) -> Option<io::Result<()>>
+    where
+        Self: Future<Output = io::Result<()>> + Unpin,
+    {
+        tokio::select! {
+            biased;
+            () = closed => {}
+            ended = &mut *self => return Some(ended),
+        }
+        // The last poll may have left its responses unwritten for a consumer's sake.
+        let _ = poll_fn(|context| Poll::Ready(self.poll_write(context))).await;
+        None
     }
 }
 
@@ -261,7 +276,7 @@ mod tests {
         });
         assert!((&mut connection).now_or_never().is_none());
         assert!(client.read_u8().now_or_never().is_none());
-        poll_fn(|context| connection.poll_write(context)).await.unwrap();
+        assert!(connection.serve_until(async {}).await.is_none());
         drop(connection);
         let mut read = String::new();
         client.read_to_string(&mut read).await.unwrap();

@@ -5,11 +5,9 @@
 //! another protocol is told what is served here.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -383,12 +381,9 @@ where
             Box::pin(http2_settings(executor).serve_connection(TokioIo::new(stream), service))
         }))
     });
-    tokio::select! {
-        ended = &mut connection => return ended,
-        () = closed.cancelled() => {}
+    if let Some(ended) = connection.serve_until(closed.cancelled()).await {
+        return ended;
     }
-    // The last poll may have left its responses unwritten for a consumer's sake.
-    let _ = poll_fn(|context| Poll::Ready(connection.poll_write(context))).await;
     if unsent.is_too_slow() {
         tracing::warn!(peer = %ends.remote, "closed a gRPC connection: the client is not reading its responses");
     } else if life.token().is_cancelled() {
