@@ -104,7 +104,7 @@ async fn journals_of_earlier_releases_are_completed() {
         put(&kit, "T", 3..5);
         let mut header = serde_json::json!({
             "format": "rmq-lite restore journal 1",
-            "keeps_topics": false, "keeps_groups": false, "skew_ms": 0, "topics_in_use": [],
+            "keeps_topics": false, "keeps_groups": false, "skew_ms": 5, "topics_in_use": [],
             "snapshot": {
                 "taken_ms": FAR_FUTURE_MS, "skew_ms": 0, "records": 3,
                 "topics": [{"topicName": "T", "readQueueNums": 2, "writeQueueNums": 2, "perm": 6}],
@@ -122,11 +122,21 @@ async fn journals_of_earlier_releases_are_completed() {
             let (first, second) = (records[0].len(), records[1].len());
             header["stretches"] = serde_json::json!([[0, first + second], [null, records[2].len()]]);
             own = &records[2..];
+            for key in ["users", "stored_users"] {
+                header["snapshot"][key] =
+                    serde_json::json!([{"name": key, "type": "Normal", "enabled": true}]);
+            }
         }
         let journal = [format!("{header}\n").as_bytes(), &own.concat()].concat();
         std::fs::write(kit.broker.journal_path(), journal).unwrap();
 
         let kit = kit.killed().await;
+        let read = kit.broker.interrupted_replacement().unwrap().unwrap();
+        assert_eq!(read.skew_ms, Some(5));
+        let read = read.snapshot.unwrap();
+        let users = read.users.iter().chain(read.stored_users.iter().flat_map(|users| users.values()));
+        let expected: &[&str] = if refers_to_log { &["users", "stored_users"] } else { &[] };
+        assert_eq!(Vec::from_iter(users.map(|user| &user.name)), expected);
         assert!(complete(&kit));
         assert_eq!(numbers(&kit, "T"), [0, 1, 2]);
         let after = kit.broker.take_snapshot();
