@@ -1,7 +1,6 @@
 //! A restore that has failed half-way: whatever opens the store next completes it or says so.
 
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
 
 use crate::cli::Home;
 use crate::dledger::until;
@@ -76,17 +75,15 @@ async fn client_that_disconnects_leaves_none() {
     server.post("replication", json!({"lag_ms": 60_000})).await;
     server.send("T", 0, "dropped", &[]).await;
     let journal = server.store().join("restore.journal");
-    let mut client =
-        tokio::net::TcpStream::connect(server.web().trim_start_matches("http://")).await.unwrap();
-    let request = "POST /api/v1/restore HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n\
-                   Content-Length: 12\r\n\r\n{\"name\":\"a\"}";
-    client.write_all(request.as_bytes()).await.unwrap();
     let state = async || {
         let (_, topic) = server.try_http("GET", "topics/T", String::new()).await;
         (journal.exists(), serde_json::from_str::<Value>(&topic).unwrap()["messages"] == 1)
     };
-    until("the restore begins", async || (state().await != (false, false)).then_some(())).await;
-    drop(client);
+    // Dropping the request closes its connection.
+    tokio::select! {
+        (status, text) = server.try_http("POST", "restore", json!({"name": "a"}).to_string()) => assert_eq!(status, 200, "{text}"),
+        () = until("the restore begins", async || (state().await != (false, false)).then_some(())) => {}
+    }
     until("the restore ends", async || (state().await == (false, true)).then_some(())).await;
     server.send("T", 0, "later", &[]).await;
     assert_eq!(server.bodies("T").await, ["restored", "later"]);
