@@ -41,6 +41,7 @@ mod mapped_file;
 mod mapped_queue;
 mod new_queues;
 pub mod offline;
+mod opening;
 mod options;
 pub mod persist;
 mod pinned;
@@ -208,6 +209,16 @@ impl MessageStore {
         faults: Faults,
         listener: RecoveryListener<'_>,
     ) -> Result<Arc<Self>, Error> {
+        Self::begin_opening(options, clock, faults, listener)?.finish()
+    }
+
+    /// Does the same, except for the last step.
+    pub(crate) fn begin_opening(
+        options: StoreOptions,
+        clock: Clock,
+        faults: Faults,
+        listener: RecoveryListener<'_>,
+    ) -> Result<opening::Opening, Error> {
         recover::open(temporary::disk_for(&options), options, clock, faults, listener, None)
     }
 
@@ -220,7 +231,7 @@ impl MessageStore {
         listener: RecoveryListener<'_>,
         bounds: FindBounds<'_>,
     ) -> Result<Arc<Self>, Error> {
-        recover::open(disk, options, clock, faults, listener, Some(bounds))
+        recover::open(disk, options, clock, faults, listener, Some(bounds))?.finish()
     }
 
     /// Opens the store on another file system than the operating system's.
@@ -230,7 +241,7 @@ impl MessageStore {
         clock: Clock,
         faults: Faults,
     ) -> Result<Arc<Self>, Error> {
-        recover::open(disk, options, clock, faults, &|_| {}, None)
+        recover::open(disk, options, clock, faults, &|_| {}, None)?.finish()
     }
 
     /// Marks the store as in use and starts its three threads.

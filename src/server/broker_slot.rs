@@ -273,43 +273,47 @@ impl BrokerSlot {
     }
 
     fn build_blocking(&self) -> Result<Running, StartError> {
-        let (Shared { settings, name_server, console, grpc_port, clock, progress, slave_link, .. }, mut keys) =
-            (&self.shared, self.keys());
-        let bound = self.bound[0];
+        let (Shared { settings, clock, progress, slave_link, .. }, mut keys) = (&self.shared, self.keys());
+        let (bound, faults) = (self.bound[0], &self.faults);
         keys.listen_port = bound.port().into();
+        let options = broker::store_options(&keys, bound);
+        let listener = |line: &_| progress.tell(line);
+        if let Some(group) = keys.group().expect("the keys are resolved") {
+            let tick = if settings.timings == Timings::Apache { APACHE_TICK } else { TICK };
+            let own =
+                RaftOptions { group, tick, journal_bytes: raft::JOURNAL_BYTES, seed: fastrand::u64(..) };
+            let disk = store::temporary::disk_for(&options);
+            let member = Member::open(own, disk, options, clock.clone(), faults.clone(), &listener)?;
+            self.status.store(Some(Arc::new(member.watch())));
+            return self.build_on(member.store().clone(), Some(Arc::new(member)), keys);
+        }
+        raft::check_directory(&options, None)?;
+        let open = || MessageStore::begin_opening(options.clone(), clock.clone(), faults.clone(), &listener);
+        if keys.store_root() != settings.broker.store_root() {
+            let master = broker::store_options(&settings.broker, bound);
+            return self.build_on(slave_link.open_slave(&master, &|| open()?.finish())?, None, keys);
+        }
+        open()?.finish_during(|store| {
+            slave_link.attach_master(&store);
+            self.build_on(store, None, keys)
+        })?
+    }
+
+    /// Builds the broker of a store, and puts nothing.
+    fn build_on(
+        &self,
+        store: Arc<MessageStore>,
+        member: Option<Arc<Member>>,
+        keys: BrokerKeys,
+    ) -> Result<Running, StartError> {
+        let Shared { settings, name_server, console, grpc_port, clock, slave_link, .. } = &self.shared;
+        let bound = self.bound[0];
         let advertised = settings.advertise.as_ref();
         let host = advertised.map(|advertise| advertise.host.clone()).or_else(|| keys.broker_ip1.clone());
         let port = self.advertised_port.unwrap_or(bound.port());
         let mut name_servers: Vec<String> = name_server.iter().copied().map(dialable).collect();
         name_servers.extend(keys.namesrv_addrs());
         let address = Address::new(host, bound, port).towards(&name_servers, bound);
-        let options = broker::store_options(&keys, bound);
-        let listener = |line: &_| progress.tell(line);
-        let (store, member) = if let Some(group) = keys.group().expect("the keys are resolved") {
-            let tick = if settings.timings == Timings::Apache { APACHE_TICK } else { TICK };
-            let own =
-                RaftOptions { group, tick, journal_bytes: raft::JOURNAL_BYTES, seed: fastrand::u64(..) };
-            let member = Member::open(
-                own,
-                store::temporary::disk_for(&options),
-                options,
-                clock.clone(),
-                self.faults.clone(),
-                &listener,
-            )?;
-            self.status.store(Some(Arc::new(member.watch())));
-            (member.store().clone(), Some(Arc::new(member)))
-        } else {
-            raft::check_directory(&options, None)?;
-            let open =
-                || MessageStore::open_telling(options.clone(), clock.clone(), self.faults.clone(), &listener);
-            let store = if keys.store_root() == settings.broker.store_root() {
-                open().inspect(|master| slave_link.attach_master(master))?
-            } else {
-                slave_link.open_slave(&broker::store_options(&settings.broker, bound), &open)?
-            };
-            (store, None)
-        };
         let in_role =
             if member.is_some() { broker::dledger::requests::of_a_member } else { std::convert::identity };
         let options = BrokerOptions {

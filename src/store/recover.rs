@@ -49,6 +49,7 @@ use super::index_file::Index;
 use super::lmq;
 use super::mapped_file::Appender;
 use super::mapped_queue::MappedQueue;
+use super::opening::Opening;
 use super::progress::{self, RecoveryListener, RecoveryProgress};
 use super::put_gate::PutGate;
 use super::queue_inventory::{self, QueueName};
@@ -110,7 +111,7 @@ struct Walked {
     timestamp: i64,
 }
 
-/// Opens and recovers a store; with `bounds` that of a member of a Raft group.
+/// Opens and recovers a store, except for the last step; with `bounds` that of a member of a Raft group.
 pub(crate) fn open(
     disk: Arc<dyn FileSystem>,
     options: StoreOptions,
@@ -118,7 +119,7 @@ pub(crate) fn open(
     faults: Faults,
     listener: RecoveryListener<'_>,
     bounds: Option<FindBounds<'_>>,
-) -> Result<Arc<MessageStore>, Error> {
+) -> Result<Opening, Error> {
     let options = options.checked()?;
     let lock = lock(&options.root.join("lock"))?;
     let temporary = Directory::of_store(&options).or_else(|| Directory::for_tests(&options));
@@ -261,7 +262,7 @@ pub(crate) fn open(
         store.poison(&error);
         tracing::warn!(%error, "cannot save the index of the LMQs");
     }
-    Ok(store)
+    Ok(Opening(store))
 }
 
 impl OnDisk {
@@ -575,7 +576,8 @@ fn flush(
         // It is unknown until the first flush whether the records of another broker are whole.
         _ => checkpoint.forget_whole(),
     }
-    if (safe, whole) != (checkpoint.safe(), checkpoint.whole()) {
+    // An empty log has nothing to dispatch, so the flush at the end of the opening is soon enough.
+    if end > 0 && (safe, whole) != (checkpoint.safe(), checkpoint.whole()) {
         checkpoint.flush(disk)?;
     }
     Ok(flushed)

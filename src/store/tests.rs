@@ -15,6 +15,7 @@ mod lmq;
 mod lost_queues;
 mod model;
 mod moody;
+mod opening;
 mod power_cut;
 pub(crate) mod reads;
 mod replicas;

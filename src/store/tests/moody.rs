@@ -46,6 +46,8 @@ pub(super) struct Moody {
     pub(super) rewritten: Mutex<Vec<(PathBuf, u64, usize)>>,
     /// Paths that were flushed, in order.
     pub(super) flushed: Mutex<Vec<PathBuf>>,
+    /// The thread of the latest flush.
+    pub(super) last_flusher: Mutex<Option<std::thread::ThreadId>>,
     /// Waited for twice by the next flush of a queue.
     pause: Mutex<Option<Arc<Barrier>>>,
 }
@@ -59,6 +61,7 @@ impl Default for Moody {
             space_end: AtomicU64::new(0),
             rewritten: Mutex::default(),
             flushed: Mutex::default(),
+            last_flusher: Mutex::default(),
             pause: Mutex::default(),
         }
     }
@@ -117,6 +120,7 @@ impl Moody {
         }
         self.check(Call::Flush, path)?;
         self.flushed.lock().unwrap().push(path.to_owned());
+        *self.last_flusher.lock().unwrap() = Some(std::thread::current().id());
         Ok(())
     }
 }
