@@ -172,7 +172,7 @@ impl Proxy {
     async fn ack(
         self: &Arc<Self>,
         caller: Result<Caller, Failure>,
-        request: &v2::AckMessageRequest,
+        request: v2::AckMessageRequest,
     ) -> v2::AckMessageResponse {
         let outcome = self.committed(async { receipt::ack_message(self, &caller?, request) }).await;
         outcome
@@ -255,7 +255,8 @@ impl MessagingService for Arc<Proxy> {
         &self,
         request: Request<v2::AckMessageRequest>,
     ) -> Result<Response<v2::AckMessageResponse>, Status> {
-        Ok(Response::new(self.ack(Caller::of(&request), request.get_ref()).await))
+        let caller = Caller::of(&request);
+        Ok(Response::new(self.ack(caller, request.into_inner()).await))
     }
 
     async fn forward_message_to_dead_letter_queue(

@@ -20,6 +20,9 @@ use super::schema::{Invalid, Method};
 use super::status::Failure;
 use super::unfinished::{Counted, PREFIX_BYTES};
 
+/// The header that names a request's compression. A name given as text would be parsed for each look-up.
+pub(super) static ENCODING: http::HeaderName = http::HeaderName::from_static("grpc-encoding");
+
 /// Why a request is not served.
 pub(super) enum Rejection {
     /// With a status of gRPC.
@@ -52,9 +55,9 @@ impl RequestReader {
         headers: &mut http::HeaderMap,
         mut body: Counted<Incoming>,
     ) -> Self {
-        let is_gzip = headers.get("grpc-encoding").is_some_and(|encoding| encoding == "gzip");
+        let is_gzip = headers.get(&ENCODING).is_some_and(|encoding| encoding == "gzip");
         if is_gzip {
-            headers.remove("grpc-encoding");
+            headers.remove(&ENCODING);
         }
         if method.has_one_request {
             body.count_until_dropped();

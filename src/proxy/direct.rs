@@ -16,6 +16,7 @@ use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::Proxy;
+use super::admission::ENCODING;
 use super::caller::{Caller, Ends};
 use super::codec::PIECE_BYTES;
 use super::receive::{Received, receive_message};
@@ -43,7 +44,7 @@ impl DirectCall {
             "AckMessage" => Self::Ack,
             _ => return None,
         };
-        headers.get("grpc-encoding").is_none_or(|name| name == "identity" || name == "gzip").then_some(call)
+        headers.get(&ENCODING).is_none_or(|name| name == "identity" || name == "gzip").then_some(call)
     }
 
     /// Serves a request, which has no prefix.
@@ -66,7 +67,7 @@ impl DirectCall {
                 Err(malformed) => Err(malformed),
             },
             Self::Ack => match Message::decode(request) {
-                Ok(request) => Ok(respond(Some(proxy.ack(caller, &request).await))),
+                Ok(request) => Ok(respond(Some(proxy.ack(caller, request).await))),
                 Err(malformed) => Err(malformed),
             },
         };

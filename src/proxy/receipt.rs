@@ -20,7 +20,7 @@ const FORWARD_MS: i64 = 10_000;
 pub(super) fn ack_message(
     proxy: &Arc<Proxy>,
     caller: &Caller,
-    request: &v2::AckMessageRequest,
+    request: v2::AckMessageRequest,
 ) -> Result<v2::AckMessageResponse, Failure> {
     let broker = proxy.broker()?;
     let topic = checks::topic(&broker, request.topic.as_ref())?;
@@ -42,11 +42,11 @@ pub(super) fn ack_message(
     };
     let entries: Vec<_> = request
         .entries
-        .iter()
+        .into_iter()
         .map(|entry| v2::AckMessageResultEntry {
-            message_id: entry.message_id.clone(),
-            receipt_handle: entry.receipt_handle.clone(),
-            status: acked(entry).map_or_else(status, |()| done()),
+            status: acked(&entry).map_or_else(status, |()| done()),
+            message_id: entry.message_id,
+            receipt_handle: entry.receipt_handle,
         })
         .collect();
     Ok(v2::AckMessageResponse {

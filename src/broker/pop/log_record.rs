@@ -1,6 +1,6 @@
 //! The records of the revive log: check points and their acknowledgements, written by this broker or by Apache's.
 
-use std::sync::Arc;
+use compact_str::CompactString;
 
 use super::order::GroupQueue;
 use super::receipt::ReceiptHandle;
@@ -18,8 +18,8 @@ pub(super) const BATCH_ACK_TAG: &str = "bAck";
 /// Identity of a check point.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Key {
-    pub(crate) topic: Arc<str>,
-    pub(crate) group: Arc<str>,
+    pub(crate) topic: CompactString,
+    pub(crate) group: CompactString,
     pub(crate) queue_id: i32,
     pub(crate) start_offset: i64,
     pub(crate) pop_time_ms: i64,

@@ -4,6 +4,7 @@
 //! topic, broker, queue, queue offset of the message. Clients bring it back to acknowledge. Mirrors `ExtraInfoUtil`; an
 //! invalid receipt is refused with the item's name and value, where Apache answers with an exception's text.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
 use crate::broker::name::{RETRY_PREFIX, retry_topics};
@@ -162,12 +163,12 @@ impl TopicKind {
     }
 
     /// Returns the topic that has the message when `topic` was popped.
-    pub(crate) fn stored_topic(self, topic: &str, group: &str) -> String {
+    pub(crate) fn stored_topic<'a>(self, topic: &'a str, group: &str) -> Cow<'a, str> {
         let [retry, retry_v2] = match self {
-            Self::Normal => return topic.to_owned(),
+            Self::Normal => return topic.into(),
             Self::Retry | Self::RetryV2 => retry_topics(topic, group),
         };
-        if self == Self::Retry { retry } else { retry_v2 }
+        if self == Self::Retry { retry } else { retry_v2 }.into()
     }
 }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use compact_str::CompactString;
 use foldhash::HashSet;
 use parking_lot::Mutex;
 
@@ -116,7 +117,7 @@ pub(in crate::broker) async fn count_ordered_when_due(broker: Arc<Broker>) {
 }
 
 /// The messages whose ordered retries wait, by group, topic, queue and offset.
-pub(crate) struct OrderedRetries(HashSet<(Arc<str>, Arc<str>, i32, i64)>);
+pub(crate) struct OrderedRetries(HashSet<(CompactString, CompactString, i32, i64)>);
 
 impl OrderedRetries {
     pub(crate) fn of(broker: &Broker) -> Self {

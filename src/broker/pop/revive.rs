@@ -16,6 +16,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
+use compact_str::CompactString;
 use foldhash::HashSet;
 use parking_lot::Mutex;
 
@@ -64,7 +65,7 @@ pub struct Out {
 #[derive(Debug, Default)]
 pub struct InvisibleMessages {
     /// By group, topic and queue.
-    groups: HashMap<Arc<str>, HashMap<Arc<str>, OutOfQueues>>,
+    groups: HashMap<CompactString, HashMap<CompactString, OutOfQueues>>,
 }
 
 /// By queue.
@@ -201,7 +202,7 @@ impl ReviveLog {
     fn popped(&self, also_put_off: bool, only: Option<&HashSet<&str>>) -> InvisibleMessages {
         #[cfg(test)]
         crate::store::tests::reads::count_one();
-        let mut groups = HashMap::<Arc<str>, HashMap<Arc<str>, OutOfQueues>>::new();
+        let mut groups = HashMap::<CompactString, HashMap<CompactString, OutOfQueues>>::new();
         for queue in &self.queues {
             queue.points.lock().for_each_out(also_put_off, |key, count, first| {
                 if only.is_some_and(|only| !only.contains(&*key.group)) {
@@ -253,7 +254,7 @@ pub(super) fn check_point(
     let diff = |offset: &i64| (offset - key.start_offset) as i32;
     let point = PopCheckPoint {
         broker_name: broker.keys().broker_name.clone(),
-        c_id: key.group.to_string(),
+        c_id: key.group.as_str().to_owned(),
         queue_offset_diff: offsets.iter().map(diff).collect(),
         invisible_time: invisible_ms,
         num: offsets.len() as i8,
@@ -261,7 +262,7 @@ pub(super) fn check_point(
         queue_id: key.queue_id,
         revive_time: revive_time_ms,
         start_offset: key.start_offset,
-        topic: key.topic.to_string(),
+        topic: key.topic.as_str().to_owned(),
         ..PopCheckPoint::default()
     };
     let log = &broker.pop.log;
@@ -329,11 +330,11 @@ fn put_ack(
         ack_offset,
         ack_offset_list,
         broker_name: broker.keys().broker_name.clone(),
-        consumer_group: key.group.to_string(),
+        consumer_group: key.group.as_str().to_owned(),
         pop_time: key.pop_time_ms,
         queue_id: key.queue_id,
         start_offset: key.start_offset,
-        topic: key.topic.to_string(),
+        topic: key.topic.as_str().to_owned(),
     };
     let unique_key = unique_key(key, ack_offset, &ack.broker_name, "ack");
     put(broker, queue_id, tag, fastjson::to_string(&ack), &unique_key, deliver_ms)
@@ -526,7 +527,7 @@ pub(crate) fn revive(broker: &Broker, key: &Key, offset: i64) -> Result<(), Refu
         if broker.keys().enable_retry_topic_v2 { second_form } else { first_form }
     } else {
         is_pop_retry = true;
-        key.topic.to_string()
+        key.topic.as_str().to_owned()
     };
     let host = broker.store.options().store_host;
     (message.born_host, message.store_host) = (host, host);

@@ -54,7 +54,7 @@ fn got(answer: &Command) -> Vec<Got> {
         let kind = TopicKind::parse(receipt.split(' ').nth(4).unwrap()).unwrap();
         Got {
             body: String::from_utf8(record.body.to_vec()).unwrap(),
-            topic: kind.stored_topic(record.topic, "g"),
+            topic: kind.stored_topic(record.topic, "g").into_owned(),
             queue_id: record.queue_id.to_string(),
             offset: record.queue_offset.to_string(),
             receipt,
