@@ -204,6 +204,10 @@ macro_rules! answer {
     };
 }
 
+/// The responses of a streaming call. Signatures name this type: for each with `Self::…Stream`, the compiler takes about a
+/// second to prove again that the whole broker is `Send` and `Sync`.
+type Responses<T> = BoxStream<'static, Result<T, Status>>;
+
 #[tonic::async_trait]
 impl MessagingService for Arc<Proxy> {
     async fn query_route(
@@ -241,12 +245,12 @@ impl MessagingService for Arc<Proxy> {
         answer!(outcome, QueryAssignmentResponse { assignments })
     }
 
-    type ReceiveMessageStream = BoxStream<'static, Result<v2::ReceiveMessageResponse, Status>>;
+    type ReceiveMessageStream = Responses<v2::ReceiveMessageResponse>;
 
     async fn receive_message(
         &self,
         request: Request<v2::ReceiveMessageRequest>,
-    ) -> Result<Response<Self::ReceiveMessageStream>, Status> {
+    ) -> Result<Response<Responses<v2::ReceiveMessageResponse>>, Status> {
         let caller = Caller::of(&request);
         Ok(Response::new(receive::receive_message(self, caller, request.into_inner()).await.into_stream()))
     }
@@ -271,12 +275,12 @@ impl MessagingService for Arc<Proxy> {
         }))
     }
 
-    type PullMessageStream = BoxStream<'static, Result<v2::PullMessageResponse, Status>>;
+    type PullMessageStream = Responses<v2::PullMessageResponse>;
 
     async fn pull_message(
         &self,
         _: Request<v2::PullMessageRequest>,
-    ) -> Result<Response<Self::PullMessageStream>, Status> {
+    ) -> Result<Response<Responses<v2::PullMessageResponse>>, Status> {
         Err(status::unimplemented("PullMessage"))
     }
 
@@ -311,12 +315,12 @@ impl MessagingService for Arc<Proxy> {
         Ok(Response::new(v2::EndTransactionResponse { status: outcome.map_or_else(status, |()| done()) }))
     }
 
-    type TelemetryStream = BoxStream<'static, Result<v2::TelemetryCommand, Status>>;
+    type TelemetryStream = Responses<v2::TelemetryCommand>;
 
     async fn telemetry(
         &self,
         request: Request<tonic::Streaming<v2::TelemetryCommand>>,
-    ) -> Result<Response<Self::TelemetryStream>, Status> {
+    ) -> Result<Response<Responses<v2::TelemetryCommand>>, Status> {
         let caller = Caller::of(&request);
         let admitted = request.extensions().get::<Option<access::Admitted>>().cloned().flatten();
         Ok(Response::new(telemetry::telemetry(self, caller, admitted, request.into_inner())))

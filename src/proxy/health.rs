@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, BoxStream, StreamExt as _};
+use futures_util::stream::{self, StreamExt as _};
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::Proxy;
 use super::v2::messaging_service_server::SERVICE_NAME;
+use super::{Proxy, Responses};
 
 /// How often a Watch call looks for a change.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,13 +42,13 @@ impl Health for EndpointHealth {
         }
     }
 
-    type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
+    type WatchStream = Responses<HealthCheckResponse>;
 
     /// Sends the status and each change of it. The specification keeps the call open for an unknown service, too.
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    ) -> Result<Response<Responses<HealthCheckResponse>>, Status> {
         // Any unknown name stands for all, so that a long one is not kept.
         let service = if ["", SERVICE_NAME].contains(&&*request.get_ref().service) { "" } else { "unknown" };
         let changes = stream::unfold((self.0.clone(), None), move |(proxy, sent)| async move {
