@@ -153,7 +153,8 @@
         <version>3.7.0</version>
         <configuration>
           <!-- user.home: where RocketMQ's clients keep their logs -->
-          <argLine>-Duser.home=${project.build.directory}/home</argLine>
+          <!-- The tests end before the optimising compiler would pay off. -->
+          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Duser.home=${project.build.directory}/home</argLine>
           <properties>
             <configurationParameters>junit.jupiter.execution.timeout.default = 300 s</configurationParameters>
           </properties>
