@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream, StreamExt as _};
+use futures_util::stream::{self, StreamExt as _};
 use prost_types::Timestamp;
-use tonic::Status;
 
 use super::caller::Caller;
 use super::clients::{self, Client};
@@ -15,7 +14,7 @@ use super::handle::{Handle, Origin, Redelivery};
 use super::in_flight::RENEWED_MS;
 use super::status::{Failure, done, status};
 use super::v2::{self, Code, receive_message_response::Content};
-use super::{Proxy, checks, lite, message, route, telemetry, time};
+use super::{Proxy, Responses, checks, lite, message, route, telemetry, time};
 use crate::broker::lite::LiteReceive;
 use crate::broker::pop::PoppedMessage;
 use crate::broker::strict::Convenience;
@@ -92,7 +91,7 @@ impl Received {
     }
 
     /// Returns the responses for the generated service.
-    pub(super) fn into_stream(self) -> BoxStream<'static, Result<v2::ReceiveMessageResponse, Status>> {
+    pub(super) fn into_stream(self) -> Responses<v2::ReceiveMessageResponse> {
         let responses = stream::unfold(self, async |mut rest| {
             if let Some(response) = rest.next() {
                 return Some((Ok(response), rest));

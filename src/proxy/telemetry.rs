@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, BoxStream, StreamExt as _};
+use futures_util::stream::{self, StreamExt as _};
 use prost::Message as _;
 use prost_types::Duration as Span;
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ use super::status::{Failure, status};
 use super::v2::{
     self, ClientType, Code, retry_policy::Strategy, settings::PubSub, telemetry_command::Command,
 };
-use super::{Proxy, checks, lite};
+use super::{Proxy, Responses, checks, lite};
 use crate::broker::Broker;
 use crate::broker::group::attributes::lite_client_quota;
 use crate::broker::strict::Convenience;
@@ -43,15 +43,13 @@ const SETTINGS_BYTES_MAX: usize = 256 << 10;
 /// The same for a producer, whose most topics fit even with the longest names.
 const PUBLISHING_BYTES_MAX: usize = 2 << 20;
 
-type Commands = BoxStream<'static, Result<v2::TelemetryCommand, Status>>;
-
 /// Telemetry: answers settings with settings, for as long as the client keeps the stream open.
 pub(super) fn telemetry(
     proxy: &Arc<Proxy>,
     caller: Result<Caller, Failure>,
     admitted: Option<Admitted>,
     requests: Streaming<v2::TelemetryCommand>,
-) -> Commands {
+) -> Responses<v2::TelemetryCommand> {
     let (commands, written) = mpsc::channel(COMMANDS_MAX);
     let client = caller.map(|caller| proxy.broker().and_then(|_| proxy.client(&caller)));
     let reader = client.clone().ok().and_then(Result::ok);
