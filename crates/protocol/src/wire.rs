@@ -10,6 +10,7 @@ pub mod fastjson;
 pub mod fields;
 pub mod header;
 pub mod message;
+mod scan;
 
 /// Why bytes from a peer could not be understood.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -341,7 +341,11 @@ impl LanguageCode {
 
     /// Finds the language of a JSON header; an unknown name is [`LanguageCode::Other`].
     pub fn from_name(name: &str) -> Self {
-        Self::NAMES.iter().find(|(_, known)| *known == name).map_or(Self::Other, |(language, _)| *language)
+        Self::named(name.as_bytes()).unwrap_or(Self::Other)
+    }
+
+    pub(super) fn named(name: &[u8]) -> Option<Self> {
+        Self::NAMES.iter().find(|(_, known)| known.as_bytes() == name).map(|(language, _)| *language)
     }
 
     /// Finds the language of a binary header; an unknown number is [`LanguageCode::Other`].

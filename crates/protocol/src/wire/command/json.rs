@@ -4,6 +4,7 @@
 use bytes::BytesMut;
 
 use super::{ByteString, Command, DecodeError, FieldList, LanguageCode, Span, VERSION, escape, is_plain};
+use crate::wire::scan::find;
 
 /// Levels of nesting that are skipped in an unknown value; deeper nesting is refused.
 const DEPTH_MAX: usize = 32;
@@ -95,11 +96,10 @@ fn read(cursor: &mut Cursor<'_>, command: &mut Command, remark: &mut Option<Span
 
 /// Reads a language's name or ordinal.
 fn language(name: &[u8]) -> LanguageCode {
-    if name == b"JAVA" {
-        return LanguageCode::Java;
-    }
-    let name = std::str::from_utf8(name).unwrap_or_default();
-    name.parse().map_or_else(|_| LanguageCode::from_name(name), LanguageCode::from_ordinal)
+    LanguageCode::named(name).unwrap_or_else(|| {
+        let ordinal = std::str::from_utf8(name).ok().and_then(|digits| digits.parse().ok());
+        ordinal.map_or(LanguageCode::Other, LanguageCode::from_ordinal)
+    })
 }
 
 #[cold]
@@ -244,9 +244,10 @@ impl<'a> Cursor<'a> {
         // Fast path: nearly every number is a few digits and nothing else. Anything else is read as text.
         let rest = self.text.get(start..).unwrap_or_default();
         let digits = rest.iter().take(10).take_while(|byte| byte.is_ascii_digit()).count();
-        if (1..=9).contains(&digits) && matches!(rest.get(digits), Some(b',' | b'}')) {
+        let number = rest[..digits].iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0'));
+        if let (1.., Some(b',' | b'}'), Ok(number)) = (digits, rest.get(digits), number.try_into()) {
             self.at += digits;
-            return Ok(rest[..digits].iter().fold(0, |number, digit| number * 10 + i32::from(digit - b'0')));
+            return Ok(number);
         }
         let Some(span) = self.scalar()? else { return Ok(0) };
         match std::str::from_utf8(span.of(self.text)).ok().and_then(|text| text.parse().ok()) {
@@ -366,27 +367,10 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Returns the position of the next '"' or '\\' from `at` on. Compares eight bytes at once: calling a search routine
-/// costs more than reading most texts of a header.
+/// Returns the position of the next '"' or '\\' from `at` on.
 #[inline]
-fn next_mark(text: &[u8], mut at: usize) -> Option<usize> {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    // Sets the top bit of each byte equal to `byte`; a borrow may also mark a byte after the first match.
-    let equal = |word: u64, byte: u8| {
-        let zeros = word ^ (ONES * u64::from(byte));
-        zeros.wrapping_sub(ONES) & !zeros & (ONES * 0x80)
-    };
-    let mut rest = text.get(at..)?;
-    while let Some((word, behind)) = rest.split_first_chunk() {
-        let word = u64::from_le_bytes(*word);
-        let marks = equal(word, b'"') | equal(word, b'\\');
-        if marks != 0 {
-            return Some(at + marks.trailing_zeros() as usize / 8);
-        }
-        at += 8;
-        rest = behind;
-    }
-    rest.iter().position(|byte| matches!(byte, b'"' | b'\\')).map(|place| at + place)
+fn next_mark(text: &[u8], at: usize) -> Option<usize> {
+    find([b'"', b'\\'], text, at)
 }
 
 /// Returns where the closing quote is, if a string without escapes begins at `at`. Nearly every key and value is one.

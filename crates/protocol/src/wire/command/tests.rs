@@ -46,6 +46,19 @@ fn json_headers_are_coerced() {
     assert_eq!(command.fields.iter().collect::<Vec<_>>(), [("a", "5"), ("b", "true")]);
 }
 
+/// A client's request numbers go through every 32-bit value, and no other is accepted.
+#[test]
+fn request_numbers_at_their_limits() {
+    let (min, max) = (i64::from(i32::MIN), i64::from(i32::MAX));
+    for number in
+        [min - 1, min, -1, 0, 999_999_999, 1_000_000_000, max, max + 1, 9_999_999_999, 10_000_000_000]
+    {
+        for text in [format!(r#"{{"opaque":{number}}}"#), format!(r#"{{"opaque":{number},"code":1}}"#)] {
+            assert_eq!(decode_json(&text).ok().map(|it| it.opaque), number.try_into().ok(), "{text}");
+        }
+    }
+}
+
 /// A broken header is an error, without a panic or a guess.
 #[test]
 fn broken_json_headers() {

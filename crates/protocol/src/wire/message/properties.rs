@@ -3,6 +3,8 @@
 //! Mirrors `MessageDecoder.string2messageProperties` and `messageProperties2String`. A property without a name or a
 //! value is ignored; of several with one name the last one counts.
 
+use crate::wire::scan::find;
+
 /// Separates a property's name from its value.
 pub const NAME_VALUE_SEPARATOR: char = '\u{1}';
 /// Ends a property.
@@ -90,44 +92,20 @@ pub(super) fn property_bytes<'a>(text: &'a [u8], name: &str) -> Option<&'a [u8]>
     })
 }
 
-/// Calls `visit` with the name and value of every property in order. Reads eight bytes at once: a message has a dozen
-/// separators, and a call of a search routine for each costs more than the bytes between them.
+/// Calls `visit` with the name and value of every property in order, as [`properties`] returns them.
 #[inline]
 pub fn for_each_property<'a>(text: &'a [u8], mut visit: impl FnMut(&'a [u8], &'a [u8])) {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    let mut start = 0;
-    let mut name_end = None;
-    let mut separator = |at: usize| match text[at] {
-        1 if name_end.is_none() => name_end = Some(at),
-        2 => {
-            if let Some(name_end) = name_end.take()
-                && name_end > start
-                && name_end + 1 < at
-            {
-                visit(&text[start..name_end], &text[name_end + 1..at]);
+    let mut rest = text;
+    while let Some(name_end) = find([1, 2], rest, 0) {
+        let (name, has_value) = (&rest[..name_end], rest[name_end] == 1);
+        rest = &rest[name_end + 1..];
+        if has_value {
+            let value = &rest[..find([2], rest, 0).unwrap_or(rest.len())];
+            if !name.is_empty() && !value.is_empty() {
+                visit(name, value);
             }
-            start = at + 1;
+            rest = rest.get(value.len() + 1..).unwrap_or_default();
         }
-        _ => {}
-    };
-    let (words, rest) = text.as_chunks::<8>();
-    for (number, word) in words.iter().enumerate() {
-        let word = u64::from_le_bytes(*word);
-        // Sets the top bit of each byte below 3; a borrow may mark one more, which `separator` ignores.
-        let mut below_3 = word.wrapping_sub(ONES * 3) & !word & (ONES * 0x80);
-        while below_3 != 0 {
-            separator(number * 8 + below_3.trailing_zeros() as usize / 8);
-            below_3 &= below_3 - 1;
-        }
-    }
-    for at in text.len() - rest.len()..text.len() {
-        separator(at);
-    }
-    if let Some(name_end) = name_end
-        && name_end > start
-        && name_end + 1 < text.len()
-    {
-        visit(&text[start..name_end], &text[name_end + 1..]);
     }
 }
 
