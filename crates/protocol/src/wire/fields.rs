@@ -76,12 +76,32 @@ impl Fields {
 
     /// Returns the value of `key`.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.iter().rev().find(|(known, _)| *known == key).map(|(_, value)| value)
+        let (_, value) = self.pairs.iter().rfind(|(known, _)| self.bytes(*known) == key.as_bytes())?;
+        Some(self.str(*value))
+    }
+
+    /// Finds the values of a typed header's fields in one pass. `index` says which field a key names.
+    #[doc(hidden)]
+    #[inline]
+    pub fn select<const N: usize>(&self, index: impl Fn(&[u8]) -> Option<usize>) -> [Option<&str>; N] {
+        let mut values = [None; N];
+        for (key, value) in &self.pairs {
+            if let Some(index) = index(self.bytes(*key)) {
+                values[index] = Some(self.str(*value));
+            }
+        }
+        values
     }
 
     /// Says whether there are no fields at all.
     pub fn is_empty(&self) -> bool {
         self.pairs.is_empty()
+    }
+
+    /// Keys are compared as bytes, which spares the checks of character boundaries.
+    #[inline]
+    fn bytes(&self, span: Span) -> &[u8] {
+        str::as_bytes(&self.header).get(span.start as usize..span.end as usize).unwrap_or_default()
     }
 
     #[inline]
@@ -289,13 +309,13 @@ impl FieldList {
 }
 
 fn is_special(byte: u8) -> bool {
-    byte < 0x20 || byte == b'"' || byte == b'\\'
+    (byte < 0x20) | (byte == b'"') | (byte == b'\\')
 }
 
 /// Says whether a text needs no escapes in a JSON string.
 pub(crate) fn is_plain(text: &str) -> bool {
-    // No early exit, so that many bytes are compared at once; nearly every text is plain.
-    !text.bytes().fold(false, |special, byte| special | is_special(byte))
+    // Without branches, so that the compiler compares many bytes at once; nearly every text is plain.
+    text.bytes().fold(0, |special, byte| special | u8::from(is_special(byte))) == 0
 }
 
 /// Appends a text, escaped for a JSON string.
@@ -397,16 +417,19 @@ macro_rules! header {
             fn decode(
                 fields: &$crate::wire::fields::Fields,
             ) -> Result<Self, $crate::wire::DecodeError> {
-                $(let mut $field: Option<$type> = None;)*
-                for (key, value) in fields.iter() {
-                    match key {
-                        $($first $(| $other)* => {
-                            $field = <$type as $crate::wire::fields::FieldValue>::parse(value, fields)
-                                .map_err(|problem| $crate::wire::DecodeError::Field { field: $first, problem })?;
-                        })*
-                        _ => {}
-                    }
-                }
+                let [$($field),*] = fields.select(|key| {
+                    #[allow(non_camel_case_types)]
+                    enum Index { $($field),* }
+                    $(if key == $first.as_bytes() $(|| key == $other.as_bytes())* {
+                        return Some(Index::$field as usize);
+                    })*
+                    None
+                });
+                $(let $field = match $field {
+                    Some(text) => <$type as $crate::wire::fields::FieldValue>::parse(text, fields)
+                        .map_err(|problem| $crate::wire::DecodeError::Field { field: $first, problem })?,
+                    None => None,
+                };)*
                 Ok(Self {
                     $($field: match $field {
                         Some(value) => value,
@@ -453,6 +476,14 @@ mod tests {
         let mut out = FieldList::default();
         sample.encode(&mut out);
         assert_eq!(out.as_json(), r#""a":"g","queueId":"7","order":"false""#);
+    }
+
+    /// An earlier value of a field is not read, whichever of its names it has.
+    #[test]
+    fn only_the_last_value_of_a_field_counts() {
+        let fields = Fields::from_pairs([("group", "1"), ("queueId", "x"), ("a", "2"), ("queueId", "7")]);
+        let sample = Sample::decode(&fields).unwrap();
+        assert_eq!((&*sample.group, sample.queue_id, fields.get("queueId")), ("2", 7, Some("7")));
     }
 
     /// A refusal names the field and shows its value, cut to a readable length.
