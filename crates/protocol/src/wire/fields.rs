@@ -1,7 +1,7 @@
 //! `extFields`: the string map of a header, and its translation to and from typed headers.
 //!
 //! Incoming fields are ranges of the header's own bytes, so that a request needs no allocation per field; the
-//! [`header!`](crate::header) macro writes the loop that fills a typed header from them. Mirrors
+//! [`header!`](crate::header) macro generates the code that fills a typed header from them. Mirrors
 //! `RemotingCommand.decodeCommandCustomHeader` and `makeCustomHeaderToNet`, with a deliberate difference: a missing
 //! required field and a number that does not parse are refused with the field's name. Apache continues with null there,
 //! until an exception occurs whose text it answers.
@@ -80,7 +80,8 @@ impl Fields {
         Some(self.str(*value))
     }
 
-    /// Finds the values of a typed header's fields in one pass. `index` says which field a key names.
+    /// Finds the values of a typed header's fields in one pass; the last value of a field counts. `index` returns the
+    /// number, below `N`, of the field that a key names.
     #[doc(hidden)]
     #[inline]
     pub fn select<const N: usize>(&self, index: impl Fn(&[u8]) -> Option<usize>) -> [Option<&str>; N] {
@@ -98,7 +99,7 @@ impl Fields {
         self.pairs.is_empty()
     }
 
-    /// Keys are compared as bytes, which spares the checks of character boundaries.
+    /// Returns a range as bytes, which needs no check of UTF-8 boundaries.
     #[inline]
     fn bytes(&self, span: Span) -> &[u8] {
         str::as_bytes(&self.header).get(span.start as usize..span.end as usize).unwrap_or_default()
@@ -308,6 +309,7 @@ impl FieldList {
     }
 }
 
+#[expect(clippy::needless_bitwise_bool, reason = "`||` branches, which `is_plain` must not")]
 fn is_special(byte: u8) -> bool {
     (byte < 0x20) | (byte == b'"') | (byte == b'\\')
 }
@@ -417,6 +419,8 @@ macro_rules! header {
             fn decode(
                 fields: &$crate::wire::fields::Fields,
             ) -> Result<Self, $crate::wire::DecodeError> {
+                // Never called: it makes the compiler warn of a name that two fields have.
+                let _ = |key: &str| match key { $($first $(| $other)* => Some($first),)* _ => None };
                 let [$($field),*] = fields.select(|key| {
                     #[allow(non_camel_case_types)]
                     enum Index { $($field),* }
@@ -478,7 +482,7 @@ mod tests {
         assert_eq!(out.as_json(), r#""a":"g","queueId":"7","order":"false""#);
     }
 
-    /// An earlier value of a field is not read, whichever of its names it has.
+    /// The last value counts, whichever name it has; an earlier one may be invalid.
     #[test]
     fn only_the_last_value_of_a_field_counts() {
         let fields = Fields::from_pairs([("group", "1"), ("queueId", "x"), ("a", "2"), ("queueId", "7")]);

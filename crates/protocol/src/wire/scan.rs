@@ -9,7 +9,7 @@ pub(super) fn find<const N: usize>(wanted: [u8; N], text: &[u8], mut at: usize) 
     let mut rest = text.get(at..)?;
     while let Some((word, behind)) = rest.split_first_chunk() {
         let word = u64::from_le_bytes(*word);
-        // Sets the top bit of each wanted byte. A borrow may set more, but only after the first match.
+        // Sets the top bit of each byte of `word` that is wanted. A borrow may set more, but only after the first match.
         let mut matches = 0;
         for byte in wanted {
             let zeros = word ^ (ONES * u64::from(byte));

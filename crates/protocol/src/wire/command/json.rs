@@ -370,7 +370,7 @@ impl<'a> Cursor<'a> {
 /// Returns the position of the next '"' or '\\' from `at` on.
 #[inline]
 fn next_mark(text: &[u8], at: usize) -> Option<usize> {
-    find([b'"', b'\\'], text, at)
+    find(*b"\"\\", text, at)
 }
 
 /// Returns where the closing quote is, if a string without escapes begins at `at`. Nearly every key and value is one.

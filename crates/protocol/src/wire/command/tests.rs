@@ -46,7 +46,7 @@ fn json_headers_are_coerced() {
     assert_eq!(command.fields.iter().collect::<Vec<_>>(), [("a", "5"), ("b", "true")]);
 }
 
-/// A client's request numbers go through every 32-bit value, and no other is accepted.
+/// `opaque` accepts the whole `i32` range and rejects numbers outside it.
 #[test]
 fn request_numbers_at_their_limits() {
     let (min, max) = (i64::from(i32::MIN), i64::from(i32::MAX));
