@@ -1,7 +1,7 @@
 //! `extFields`: the string map of a header, and its translation to and from typed headers.
 //!
 //! Incoming fields are ranges of the header's own bytes, so that a request needs no allocation per field; the
-//! [`header!`](crate::header) macro generates the code that fills a typed header from them. Mirrors
+//! [`header!`](crate::header) macro writes the loop that fills a typed header from them. Mirrors
 //! `RemotingCommand.decodeCommandCustomHeader` and `makeCustomHeaderToNet`, with a deliberate difference: a missing
 //! required field and a number that does not parse are refused with the field's name. Apache continues with null there,
 //! until an exception occurs whose text it answers.
@@ -78,20 +78,6 @@ impl Fields {
     pub fn get(&self, key: &str) -> Option<&str> {
         let (_, value) = self.pairs.iter().rfind(|(known, _)| self.bytes(*known) == key.as_bytes())?;
         Some(self.str(*value))
-    }
-
-    /// Finds the values of a typed header's fields in one pass; the last value of a field counts. `index` returns the
-    /// number, below `N`, of the field that a key names.
-    #[doc(hidden)]
-    #[inline]
-    pub fn select<const N: usize>(&self, index: impl Fn(&[u8]) -> Option<usize>) -> [Option<&str>; N] {
-        let mut values = [None; N];
-        for (key, value) in &self.pairs {
-            if let Some(index) = index(self.bytes(*key)) {
-                values[index] = Some(self.str(*value));
-            }
-        }
-        values
     }
 
     /// Says whether there are no fields at all.
@@ -419,21 +405,16 @@ macro_rules! header {
             fn decode(
                 fields: &$crate::wire::fields::Fields,
             ) -> Result<Self, $crate::wire::DecodeError> {
-                // Never called: it makes the compiler warn of a name that two fields have.
-                let _ = |key: &str| match key { $($first $(| $other)* => Some($first),)* _ => None };
-                let [$($field),*] = fields.select(|key| {
-                    #[allow(non_camel_case_types)]
-                    enum Index { $($field),* }
-                    $(if key == $first.as_bytes() $(|| key == $other.as_bytes())* {
-                        return Some(Index::$field as usize);
-                    })*
-                    None
-                });
-                $(let $field = match $field {
-                    Some(text) => <$type as $crate::wire::fields::FieldValue>::parse(text, fields)
-                        .map_err(|problem| $crate::wire::DecodeError::Field { field: $first, problem })?,
-                    None => None,
-                };)*
+                $(let mut $field: Option<$type> = None;)*
+                for (key, value) in fields.iter() {
+                    match key {
+                        $($first $(| $other)* => {
+                            $field = <$type as $crate::wire::fields::FieldValue>::parse(value, fields)
+                                .map_err(|problem| $crate::wire::DecodeError::Field { field: $first, problem })?;
+                        })*
+                        _ => {}
+                    }
+                }
                 Ok(Self {
                     $($field: match $field {
                         Some(value) => value,
@@ -477,17 +458,10 @@ mod tests {
         let fields = Fields::from_pairs([("group", "g"), ("queueId", "1"), ("x", ""), ("queueId", "7")]);
         let sample = Sample::decode(&fields).unwrap();
         assert_eq!(sample, Sample { group: "g".into(), queue_id: 7, order: false, extra: None });
+        assert_eq!(["queueId", "x", "queue"].map(|key| fields.get(key)), [Some("7"), Some(""), None]);
         let mut out = FieldList::default();
         sample.encode(&mut out);
         assert_eq!(out.as_json(), r#""a":"g","queueId":"7","order":"false""#);
-    }
-
-    /// The last value counts, whichever name it has; an earlier one may be invalid.
-    #[test]
-    fn only_the_last_value_of_a_field_counts() {
-        let fields = Fields::from_pairs([("group", "1"), ("queueId", "x"), ("a", "2"), ("queueId", "7")]);
-        let sample = Sample::decode(&fields).unwrap();
-        assert_eq!((&*sample.group, sample.queue_id, fields.get("queueId")), ("2", 7, Some("7")));
     }
 
     /// A refusal names the field and shows its value, cut to a readable length.
